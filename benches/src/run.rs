@@ -1,8 +1,8 @@
 //! Runs operations and measures them.
 
 use crate::process::cpu_of;
-use crate::report::{Sample, percentile};
 use anyhow::{Context, Result};
+use bench_report::{Sample, percentile};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -54,11 +54,12 @@ where
     let elapsed = began.elapsed();
     Ok(Sample {
         bytes,
-        operations: took.len() as u64,
-        took: elapsed,
-        cpu: cpu_of("self").saturating_sub(cpu),
-        p50: percentile(&mut took, 50),
-        p99: percentile(&mut took, 99),
+        requests: took.len() as u64,
+        seconds: elapsed.as_secs_f64(),
+        server_cpu: Some(cpu_of("self").saturating_sub(cpu).as_secs_f64()),
+        p50: percentile(&mut took, 50).as_secs_f64() * 1e3,
+        p99: percentile(&mut took, 99).as_secs_f64() * 1e3,
+        ..Sample::default()
     })
 }
 

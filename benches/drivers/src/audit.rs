@@ -5,7 +5,7 @@
 use crate::sample::{self, get, put};
 use crate::servers::Server;
 use anyhow::{Context, Result};
-use bench_report::{Figure, Sample};
+use bench_report::{Figure, Report, Sample, Table};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -51,9 +51,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         Setup::new(&programs, &without, "https", LABEL)?,
         Setup::new(&programs, &with, "https", LABEL)?,
     ];
-    eprintln!(
-        "| | none | label, TLS | and audit | audit ÷ label, TLS |\n| --- | --- | --- | --- | --- |"
-    );
+    let mut table = Table::new(&["", "none", "label, TLS", "and audit", "audit ÷ label, TLS"]);
     for (title, clients, work) in [
         ("GET of 4 KiB × 8", 8, get(4096, SMALL_OBJECTS, 8000)),
         ("GET of 4 KiB × 64", 64, get(4096, SMALL_OBJECTS, 12_000)),
@@ -63,7 +61,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         ("PUT of 8 MiB × 4", 4, put(8 << 20, 24)),
     ] {
         let cells = compare(&setups, clients, &work, options.repetitions)?;
-        eprintln!("| {title} | {} |", cells.join(" | "));
+        table.print_row(title, cells);
     }
     search(&setups[2], options.records)
 }
@@ -122,7 +120,8 @@ fn search(audited: &Setup<'_>, records: u64) -> Result<()> {
             json!({"head": {"length": 4096, "objects": SMALL_OBJECTS, "requests": requests}});
         audited.take(128, &heads)?;
     }
-    eprintln!("\n{} records", count()?);
+    let mut report = Report::default();
+    report.note(format!("\n{} records", count()?));
     for command in [
         &["audit", "verify"][..],
         &["audit", "report", "--object", "bench/4096-7"],
@@ -132,7 +131,8 @@ fn search(audited: &Setup<'_>, records: u64) -> Result<()> {
         let output = audited.cluster.command(command)?.stdout;
         let seconds = began.elapsed().as_secs_f64();
         let lines = output.iter().filter(|byte| **byte == b'\n').count();
-        eprintln!("{:<40} {seconds:.1} s, {lines} lines", command.join(" "));
+        let case = format!("{}, {lines} lines", command.join(" "));
+        report.value(&case, "s", seconds);
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use crate::sample;
 use crate::servers::Server;
 use anyhow::{Context, Result};
-use bench_report::Figure;
+use bench_report::{Figure, Table};
 use serde_json::json;
 use std::path::Path;
 use xtask_tools::workspace::Workspace;
@@ -23,7 +23,7 @@ pub(crate) fn run(workspace: &Workspace, other: &Path) -> Result<()> {
     for server in &servers {
         server.prepare(&load)?;
     }
-    eprintln!("| processor time | this build | the other | ratio |\n| --- | --- | --- | --- |");
+    let mut table = Table::new(&["processor time", "this build", "the other", "ratio"]);
     // The uploads come first: the other rows read them.
     for (title, clients, work) in [
         ("PUT of 4 KiB × 8", 8, sample::put(4096, OBJECTS)),
@@ -55,7 +55,10 @@ pub(crate) fn run(workspace: &Workspace, other: &Path) -> Result<()> {
         let figure = |of: fn(&[f64; 2]) -> f64| Figure::of(pairs.iter().map(of)).context("no pair");
         let (own, other) = (figure(|it| it[0])?.median, figure(|it| it[1])?.median);
         let ratio = figure(|it| it[0] / it[1])?.text(2);
-        eprintln!("| {title} | {own:.0} µs | {other:.0} µs | {ratio} |");
+        table.print_row(
+            title,
+            [format!("{own:.0} µs"), format!("{other:.0} µs"), ratio],
+        );
     }
     Ok(())
 }

@@ -5,7 +5,7 @@
 
 use crate::servers::REFERENCE;
 use anyhow::{Result, ensure};
-use bench_report::{Change, Figure, Run, Sample};
+use bench_report::{Change, Figure, Run, Sample, print};
 use std::path::Path;
 
 /// One quantity of one case in both runs.
@@ -35,13 +35,7 @@ impl Line {
 
     fn text(&self) -> String {
         let per_cent = (self.new.median / self.old.median - 1.0) * 100.0;
-        let figure = |figure: Figure| {
-            format!(
-                "{:.3} ({:.3}–{:.3})",
-                figure.median, figure.least, figure.most
-            )
-        };
-        let (old, new) = (figure(self.old), figure(self.new));
+        let (old, new) = (self.old.text(3), self.new.text(3));
         format!(
             "{:<52} {old:>24} -> {new:>24} {}  {per_cent:+.0} %",
             self.what, self.unit
@@ -50,7 +44,7 @@ impl Line {
 }
 
 /// Reads both runs and prints what differs.
-pub(crate) fn print(old: &Path, new: &Path) -> Result<()> {
+pub(crate) fn run(old: &Path, new: &Path) -> Result<()> {
     let (old, new) = (Run::read(old)?, Run::read(new)?);
     ensure!(
         (old.large, &old.profile) == (new.large, &new.profile),
@@ -69,21 +63,21 @@ pub(crate) fn print(old: &Path, new: &Path) -> Result<()> {
             .iter()
             .filter(|line| line.verdict() == verdict)
             .collect();
-        eprintln!(
+        print(&format!(
             "{} {title} beyond noise, {} -> {}",
             changed.len(),
             old.commit,
             new.commit
-        );
+        ));
         for line in &changed {
-            eprintln!("  {}", line.text());
+            print(&format!("  {}", line.text()));
         }
         if changed.iter().any(|line| line.what.contains(REFERENCE)) {
-            eprintln!("  the reference changed as well, so the machine was not the same");
+            print("  the reference changed as well, so the machine was not the same");
         }
     }
     let same = lines.iter().filter(|line| line.verdict() == Verdict::Same);
-    eprintln!("{} the same", same.count());
+    print(&format!("{} the same", same.count()));
     Ok(())
 }
 
@@ -127,7 +121,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
-    fn run(seconds: &[f64], cpu: f64) -> Run {
+    fn run_of(seconds: &[f64], cpu: f64) -> Run {
         let sample = |seconds: &f64| Sample {
             seconds: *seconds,
             bytes: 1_000_000_000,
@@ -145,13 +139,13 @@ mod tests {
     /// Less speed and more processor time are worse. A difference within the spread is neither.
     #[test]
     fn slower_cases_are_reported() {
-        let old = run(&[1.0, 1.02, 0.98], 0.5);
+        let old = run_of(&[1.0, 1.02, 0.98], 0.5);
         let verdicts =
             |new: &Run| -> Vec<Verdict> { lines(&old, new).iter().map(Line::verdict).collect() };
         use Verdict::{Better, Same, Worse};
-        assert_eq!(verdicts(&run(&[1.01, 1.0, 0.97], 0.5)), [Same, Same]);
-        assert_eq!(verdicts(&run(&[1.5, 1.52, 1.48], 0.8)), [Worse, Worse]);
-        assert_eq!(verdicts(&run(&[0.7, 0.71, 0.69], 0.3)), [Better, Better]);
-        assert_eq!(verdicts(&run(&[0.9, 1.2, 1.5], 0.5)), [Same, Same]);
+        assert_eq!(verdicts(&run_of(&[1.01, 1.0, 0.97], 0.5)), [Same, Same]);
+        assert_eq!(verdicts(&run_of(&[1.5, 1.52, 1.48], 0.8)), [Worse, Worse]);
+        assert_eq!(verdicts(&run_of(&[0.7, 0.71, 0.69], 0.3)), [Better, Better]);
+        assert_eq!(verdicts(&run_of(&[0.9, 1.2, 1.5], 0.5)), [Same, Same]);
     }
 }

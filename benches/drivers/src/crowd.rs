@@ -5,6 +5,7 @@
 use crate::programs::{Given, Programs};
 use crate::servers::{Audit, Server, minio};
 use anyhow::{Context, Result, ensure};
+use bench_report::Table;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fs;
@@ -57,8 +58,14 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         python: Python::create(environment, &folder.join("requirements.txt"))?,
         script: folder.join("crowd.py"),
     };
-    eprintln!("| row | clients | seconds | MB/s | memory of all servers | failures |");
-    eprintln!("| --- | --- | --- | --- | --- | --- |");
+    let mut table = Table::new(&[
+        "row",
+        "clients",
+        "seconds",
+        "MB/s",
+        "memory of all servers",
+        "failures",
+    ]);
     let mut has_failures = false;
     for row in &options.rows {
         let (kind, clients) = match row.as_str() {
@@ -70,7 +77,14 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         let (outcome, memory) = bench.measure(&server, kind, clients)?;
         let (seconds, rate) = (outcome.seconds, outcome.bytes / outcome.seconds / 1e6);
         let (memory, failures) = (memory / 1_000_000, &outcome.failures);
-        eprintln!("| {row} | {clients} | {seconds:.1} | {rate:.0} | {memory} MB | {failures:?} |");
+        let cells = [
+            clients.to_string(),
+            format!("{seconds:.1}"),
+            format!("{rate:.0}"),
+            format!("{memory} MB"),
+            format!("{failures:?}"),
+        ];
+        table.print_row(row, cells);
         has_failures |= server.is_strongroom() && !failures.is_empty();
     }
     ensure!(!has_failures, "requests have failed");

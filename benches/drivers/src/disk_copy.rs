@@ -7,7 +7,7 @@ use crate::programs::{Given, Programs};
 use crate::sample;
 use crate::servers::{READY_WITHIN, Server};
 use anyhow::{Context, Result, ensure};
-use bench_report::Figure;
+use bench_report::{Figure, Table, print};
 use serde_json::{Value, json};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -68,24 +68,31 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Setup::start(&programs, DiskCopy::Off)?,
         Setup::start(&programs, DiskCopy::On)?,
     ];
-    eprintln!(
-        "| PUT × {CLIENTS} | copy off | copy on | rate, on ÷ off | processor time, on ÷ off |\n| --- | --- | --- | --- | --- |"
-    );
+    let mut table = Table::new(&[
+        &format!("PUT × {CLIENTS}"),
+        "copy off",
+        "copy on",
+        "rate, on ÷ off",
+        "processor time, on ÷ off",
+    ]);
     for length in LENGTHS {
         let cells = compare(&mut setups, length, options)?;
-        eprintln!("| {length} bytes | {} |", cells.join(" | "));
+        table.print_row(&format!("{length} bytes"), cells);
     }
     let [_, on] = &mut setups;
-    eprintln!("\n| load | bytes copied for each PUT, with all replicas |\n| --- | --- |");
+    let mut table = Table::new(&["load", "bytes copied for each PUT, with all replicas"]);
     for length in LENGTHS {
         for objects in [options.objects, LARGE_LOAD * options.objects] {
             let bytes = on.measure(length, objects)?.bytes;
-            eprintln!("| {objects} PUTs of {length} bytes | {bytes:.0} |");
+            let title = format!("{objects} PUTs of {length} bytes");
+            table.print_row(&title, [format!("{bytes:.0}")]);
         }
     }
     let idle = on.copied_while_idle(Duration::from_secs(options.idle_seconds))?;
     let seconds = options.idle_seconds;
-    eprintln!("\n{idle:.0} bytes copied in {seconds} idle seconds, while `status` was asked");
+    print(&format!(
+        "\n{idle:.0} bytes copied in {seconds} idle seconds, while `status` was asked"
+    ));
     Ok(())
 }
 

@@ -4,7 +4,7 @@
 use crate::sample;
 use crate::servers::Server;
 use anyhow::Result;
-use bench_report::Sample;
+use bench_report::{Sample, Table, print};
 use serde_json::json;
 use std::path::PathBuf;
 use xtask_tools::workspace::Workspace;
@@ -21,6 +21,7 @@ const CLIENTS: u64 = 4;
 struct Bench {
     server: Server,
     load: PathBuf,
+    table: Table,
 }
 
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
@@ -29,12 +30,15 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     let mut bench = Bench {
         server: Server::strongroom(&programs.join("strongroom"), CACHE_MIB)?,
         load: programs.join("load"),
+        table: Table::new(&["", "GB/s", "from the cache"]),
     };
     bench.server.prepare(&bench.load)?;
     let length = SHARD_MIB << 20;
     bench.take(sample::put(length, SHARDS))?;
 
-    eprintln!("cache of {CACHE_MIB} MiB, shards of {SHARD_MIB} MiB, {CLIENTS} clients");
+    print(&format!(
+        "cache of {CACHE_MIB} MiB, shards of {SHARD_MIB} MiB, {CLIENTS} clients"
+    ));
     for (size, shards) in [
         ("0.5", SHARDS_IN_CACHE / 2),
         ("1", SHARDS_IN_CACHE),
@@ -61,7 +65,7 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
 
 impl Bench {
     /// Reads each of these shards once.
-    fn read(&self, what: &str, from: u64, shards: u64) -> Result<()> {
+    fn read(&mut self, what: &str, from: u64, shards: u64) -> Result<()> {
         let before = self.hits()?;
         let length = SHARD_MIB << 20;
         let sample = self.take(
@@ -71,7 +75,8 @@ impl Bench {
         let (hits, misses) = (after[0] - before[0], after[1] - before[1]);
         let share = 100.0 * hits / (hits + misses).max(1.0);
         let speed = sample.throughput();
-        eprintln!("{what:<44} {speed:.2} GB/s, {share:>3.0} % from the cache");
+        let cells = [format!("{speed:.2}"), format!("{share:.0} %")];
+        self.table.print_row(what, cells);
         Ok(())
     }
 

@@ -6,6 +6,7 @@ use crate::delivery::{Delivery, SMALL_BYTES};
 use crate::programs::Given;
 use crate::servers::{Audit, Server};
 use anyhow::{Result, ensure};
+use bench_report::Report;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -37,11 +38,12 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     let program = options.programs.build()?.strongroom;
     let s5cmd = Python::ready(workspace)?.path_of("s5cmd");
     let folder = workspace.target().join("bench/import");
+    let mut report = Report::default();
     for (files, length) in [(options.small, SMALL_BYTES), (options.large, LARGE_BYTES)] {
         if files > 0 {
             let delivery = Delivery::write(&folder, files, length)?;
-            eprintln!("{files} files of {length} bytes");
-            compare(&program, &s5cmd, &delivery, options.rounds)?;
+            report.note(format!("{files} files of {length} bytes"));
+            compare(&mut report, &program, &s5cmd, &delivery, options.rounds)?;
         }
     }
     for names in [options.names / 10, options.names]
@@ -52,13 +54,20 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         let server = Server::deployed(&program, 0, Audit::Off)?;
         let (seconds, memory) =
             measure(delivery.import(&program, BUCKET).arg("--dry-run"), &server)?;
-        eprintln!("a dry run of {names} files: {seconds:.1} s, {memory} MB");
+        report.value(&format!("a dry run of {names} files"), "s", seconds);
+        report.value("  memory", "MB", memory);
     }
     Ok(())
 }
 
-fn compare(program: &Path, s5cmd: &Path, delivery: &Delivery, rounds: u16) -> Result<()> {
-    let mut ratios = Vec::new();
+fn compare(
+    report: &mut Report,
+    program: &Path,
+    s5cmd: &Path,
+    delivery: &Delivery,
+    rounds: u16,
+) -> Result<()> {
+    let (mut times, mut work, mut repeated, mut peaks) = (vec![], vec![], vec![], vec![]);
     for _ in 0..rounds {
         let server = Server::deployed(program, 0, Audit::Off)?;
         let (own, memory) = measure(&mut delivery.import(program, BUCKET), &server)?;
@@ -74,20 +83,22 @@ fn compare(program: &Path, s5cmd: &Path, delivery: &Delivery, rounds: u16) -> Re
                 .arg("s3://bench/"),
             &server,
         )?;
-        eprintln!(
-            "  import {own:.1} s with {memory} MB, and {again:.1} s when it is repeated; s5cmd {other:.1} s"
-        );
-        let other_work = server.processor_seconds()?;
-        eprintln!("  processor time of all servers: {own_work:.1} s; for s5cmd {other_work:.1} s");
-        ratios.push(other / own);
+        times.push((own, other));
+        work.push((own_work, server.processor_seconds()?));
+        repeated.push(again);
+        peaks.push(memory);
     }
-    ratios.sort_by(f64::total_cmp);
-    eprintln!("  times as fast as s5cmd: {:.2}", ratios[ratios.len() / 2]);
+    report.beside("  import, beside s5cmd", "s", &times, None);
+    report.beside("  processor time of all servers", "s", &work, None);
+    report.figure("  a repeated import", "s", repeated, None);
+    report.figure("  memory", "MB", peaks, None);
+    let ratios = times.iter().map(|(own, other)| other / own).collect();
+    report.figure("  times as fast as s5cmd", "", ratios, None);
     Ok(())
 }
 
 /// Its seconds, and the most memory of its first process in MB.
-fn measure(client: &mut Command, server: &Server) -> Result<(f64, u64)> {
+fn measure(client: &mut Command, server: &Server) -> Result<(f64, f64)> {
     server.give_key(client)?.stdout(Stdio::null());
     let (began, mut child, mut peak) = (Instant::now(), client.spawn()?, 0);
     let status = loop {
@@ -102,7 +113,7 @@ fn measure(client: &mut Command, server: &Server) -> Result<(f64, u64)> {
         "{:?} has ended with {status}",
         client.get_program()
     );
-    Ok((began.elapsed().as_secs_f64(), peak * 1024 / 1_000_000))
+    Ok((began.elapsed().as_secs_f64(), (peak * 1024) as f64 / 1e6))
 }
 
 fn peak_kib(process: u32) -> Option<u64> {

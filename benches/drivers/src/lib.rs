@@ -146,7 +146,7 @@ pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
         Bench::Crowd(options) => crowd::run(&Workspace::read()?, &options),
         Bench::Beside { program } => beside::run(&Workspace::read()?, &program),
         Bench::Training(options) => training::run(&Workspace::read()?, options),
-        Bench::Compare { old, new } => compare::print(&old, &new),
+        Bench::Compare { old, new } => compare::run(&old, &new),
         Bench::Report { runs } => {
             let workspace = Workspace::read()?;
             runs.iter()
@@ -188,5 +188,5 @@ fn build_dev_load() -> Result<()> {
 fn short(workspace: &Workspace, keep: bool) -> Result<()> {
     build_dev_load()?;
     let run = s3::short(workspace)?;
-    s3::ratios::print(workspace.root(), &run, keep)
+    s3::ratios::compare(workspace.root(), &run, keep)
 }

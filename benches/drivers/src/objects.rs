@@ -4,7 +4,7 @@ use crate::programs::{Given, Programs};
 use crate::sample;
 use crate::servers::{self, READY_WITHIN, Server, minio, seaweedfs};
 use anyhow::{Context, Result};
-use bench_report::Sample;
+use bench_report::{Report, Sample};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -63,21 +63,26 @@ fn measure(server: &mut Server, programs: &Programs, options: &Options) -> Resul
     let puts: Vec<Sample> = puts.collect::<Result<_>>()?;
     let rate = objects as f64 / puts.iter().map(|put| put.seconds).sum::<f64>();
     let last = puts.last().context("no uploads")?;
-    eprintln!("{}, {objects} objects of {length} bytes", server.name);
+    let mut report = Report::default();
+    report.note(format!(
+        "{}, {objects} objects of {length} bytes",
+        server.name
+    ));
     let slowing = last.rate() / puts[0].rate();
-    eprintln!("  PUT: {rate:.0} /s; the last tenth ÷ the first: {slowing:.2}");
+    report.value("  PUT", "/s", rate);
+    report.value("  the last tenth ÷ the first", "", slowing);
     let head =
         |requests| json!({"head": {"length": length, "objects": objects, "requests": requests}});
     let heads = take(server, CLIENTS, head(HEADS.min(objects)))?;
-    eprintln!("  HEAD: {:.0} /s, p99 {:.1} ms", heads.rate(), heads.p99);
+    report.value("  HEAD", "/s", heads.rate());
+    report.value("  HEAD, p99", "ms", heads.p99);
     let listing = take(server, 1, json!({"list-all": {"objects": objects}}))?;
-    eprintln!("  a whole listing: {:.1} s", listing.seconds);
+    report.value("  a whole listing", "s", listing.seconds);
     let samples = puts.iter().chain([&heads, &listing]);
     let peak = samples.filter_map(|it| Some(it.memory?[1])).max();
-    eprintln!(
-        "  memory of all processes: {} MB at most",
-        peak.unwrap_or(0) / 1_000_000
-    );
+    let megabytes = peak.unwrap_or(0) as f64 / 1e6;
+    report.value("  most memory of all processes", "MB", megabytes);
+
     let began = Instant::now();
     server.restart()?;
     while let Err(error) = take(server, 1, sample::get(length, objects, 100)) {
@@ -87,6 +92,7 @@ fn measure(server: &mut Server, programs: &Programs, options: &Options) -> Resul
         std::thread::sleep(Duration::from_millis(100));
     }
     let seconds = began.elapsed().as_secs_f64();
-    eprintln!("  a restart of all processes, until 100 objects are read: {seconds:.1} s");
+    let case = "  a restart of all processes, until 100 objects are read";
+    report.value(case, "s", seconds);
     Ok(())
 }

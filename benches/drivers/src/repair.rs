@@ -4,7 +4,7 @@ use crate::programs::{Given, Programs};
 use crate::servers::Server;
 use crate::{disk, sample};
 use anyhow::{Context, Result, ensure};
-use bench_report::Figure;
+use bench_report::{Report, median};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 use strongroom_tests::{Joined, Layout, place};
@@ -45,27 +45,25 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let programs = options.programs.build()?;
     let mut hall = Hall::start(&programs, options.gib)?;
     hall.cluster.command(&["repair", "limit", &options.limit])?;
-    heal_beside_readers(&mut hall)?;
+    let mut report = Report::default();
+    heal_beside_readers(&mut hall, &mut report)?;
     hall.cluster.command(&["repair", "limit", "none"])?;
     let (began, before) = (Instant::now(), hall.rebuilt()?);
     hall.wait_for("healed")?;
     let (seconds, bytes) = (began.elapsed().as_secs_f64(), hall.rebuilt()? - before);
     let (megabytes, rate) = (bytes / 1e6, bytes / seconds);
-    eprintln!(
-        "rebuilt the other {megabytes:.0} MB alone: {:.0} MB/s",
-        rate / 1e6
-    );
+    let case = format!("rebuilt the other {megabytes:.0} MB alone");
+    report.value(&case, "MB/s", rate / 1e6);
     drop(hall);
     if disk::is_there() {
-        let given = disk_gives()?;
-        let ratio = rate / given;
-        eprintln!("the disk gives {:.0} MB/s; ratio {ratio:.2}", given / 1e6);
+        let pair = (rate / 1e6, disk_gives()? / 1e6);
+        report.beside("  beside what the disk gives", "MB/s", &[pair], None);
     }
     Ok(())
 }
 
 /// Loses a server, and reads until a part of it is healed.
-fn heal_beside_readers(hall: &mut Hall<'_>) -> Result<()> {
+fn heal_beside_readers(hall: &mut Hall<'_>, report: &mut Report) -> Result<()> {
     let whole = hall.p99()?;
     hall.cluster.command(&["repair", "pause"])?;
     hall.cluster.storage.remove(0).kill()?;
@@ -84,14 +82,17 @@ fn heal_beside_readers(hall: &mut Hall<'_>) -> Result<()> {
         hall.are_away("healing")?,
         "healing ended before the readers did; choose more with --gib"
     );
-    eprintln!("rebuilt beside {READERS} readers: {:.0} MB/s", rate / 1e6);
+    let case = format!("rebuilt beside {READERS} readers");
+    report.value(&case, "MB/s", rate / 1e6);
+    let usual = median(whole.iter().copied());
     for (when, p99) in [
         ("before the loss", whole),
         ("after it", degraded),
         ("beside the rebuild", beside),
     ] {
-        let ratio = p99.median / whole.median;
-        eprintln!("p99 of a GET {when}: {} ms; ratio {ratio:.2}", p99.text(2));
+        let ratio = median(p99.iter().copied()) / usual;
+        report.figure(&format!("p99 of a GET {when}"), "ms", p99, None);
+        report.value("  ÷ before the loss", "", ratio);
     }
     Ok(())
 }
@@ -106,7 +107,7 @@ fn disk_gives() -> Result<f64> {
         rates.push(1.0 / (DATA_SHARDS / speed(read)? + 1.0 / speed(write)?));
     }
     disk::clean(&folder)?;
-    Ok(Figure::of(rates).context("no sample")?.median)
+    Ok(median(rates))
 }
 
 impl<'a> Hall<'a> {
@@ -161,8 +162,7 @@ impl<'a> Hall<'a> {
         Ok(sample::take(&self.programs.load, &self.gateway, "http", READERS, &work)?.p99)
     }
 
-    fn p99(&self) -> Result<Figure> {
-        let samples: Result<Vec<f64>> = (0..SAMPLES).map(|_| self.read()).collect();
-        Figure::of(samples?).context("no sample")
+    fn p99(&self) -> Result<Vec<f64>> {
+        (0..SAMPLES).map(|_| self.read()).collect()
     }
 }

@@ -6,6 +6,7 @@ use crate::programs::Given;
 use crate::servers::Server;
 use crate::servers::guarded::Guarded;
 use anyhow::{Context, Result, ensure};
+use bench_report::Report;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -51,21 +52,23 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     let folder = workspace.target().join("bench/transfer");
     let delivery = Delivery::write(&folder, options.objects, SMALL_BYTES)?;
     a.run(delivery.import(&program, BUCKET).args(["--tag", "v1"]))?;
-    eprintln!("a version of {} objects", options.objects);
-    let whole = carry(&a, &b, &["v1"])?;
+    let mut report = Report::default();
+    report.note(format!("a version of {} objects", options.objects));
+    let whole = carry(&mut report, &a, &b, &["v1"])?;
     delivery.put((0..options.objects).step_by(100), 1, SMALL_BYTES)?;
     a.run(delivery.import(&program, BUCKET).args(["--tag", "v2"]))?;
-    eprintln!("its difference, after each hundredth object was replaced");
-    let part = carry(&a, &b, &["v2", "--since", "v1"])?;
+    report.note("its difference, after each hundredth object was replaced");
+    let part = carry(&mut report, &a, &b, &["v2", "--since", "v1"])?;
     let (bytes, time) = (100.0 * part.0 / whole.0, 100.0 * part.1 / whole.1);
-    eprintln!("  {bytes:.2} % of the bytes, {time:.2} % of the time");
+    report.value("  share of the bytes", "%", bytes);
+    report.value("  share of the time", "%", time);
     drop(delivery);
     let later = Delivery::write(&folder, options.writes * options.seconds, SMALL_BYTES)?;
-    follow(&a, &b, &later, options)
+    follow(&mut report, &a, &b, &later, options)
 }
 
 /// Exports, imports and confirms a version. Returns the bytes of its packs, and the seconds of export and import.
-fn carry(from: &Hall, to: &Hall, version: &[&str]) -> Result<(f64, f64)> {
+fn carry(report: &mut Report, from: &Hall, to: &Hall, version: &[&str]) -> Result<(f64, f64)> {
     let (medium, receipt) = (
         from.cluster.folder(version[0]),
         from.cluster.folder("receipt.json"),
@@ -89,16 +92,20 @@ fn carry(from: &Hall, to: &Hall, version: &[&str]) -> Result<(f64, f64)> {
     let bytes = written["written_bytes"]
         .as_f64()
         .context("the export names no bytes")?;
-    eprintln!(
-        "  {:.1} MB; export {exported:.1} s, import {:.1} s",
-        bytes / 1e6,
-        seconds - exported
-    );
+    report.value("  packs", "MB", bytes / 1e6);
+    report.value("  export", "s", exported);
+    report.value("  import", "s", seconds - exported);
     Ok((bytes, seconds))
 }
 
 /// An import with a limited bandwidth is the writer. The sender counts a write as lagging until it has the receipt.
-fn follow(from: &Hall, to: &Hall, later: &Delivery, options: &Options) -> Result<()> {
+fn follow(
+    report: &mut Report,
+    from: &Hall,
+    to: &Hall,
+    later: &Delivery,
+    options: &Options,
+) -> Result<()> {
     from.both(&["site", "approve", to.name, "bench", "--replicate"])?;
     let (credentials, far) = (from.cluster.folder("credentials"), &to.gateway);
     let profile = format!(
@@ -165,7 +172,8 @@ fn follow(from: &Hall, to: &Hall, later: &Delivery, options: &Options) -> Result
         }
         let took = writer.join().expect("starting a program does not panic")?;
         let rate = (options.writes * options.seconds) as f64 / took.as_secs_f64();
-        eprintln!("at {rate:.0} writes a second, the longest lag was {longest} s");
+        let case = format!("the longest lag at {rate:.0} writes a second");
+        report.value(&case, "s", longest as f64);
         Ok(())
     })
 }

@@ -1,110 +1,104 @@
-//! The figures: how each is measured, what is wanted of it, and its lines of output.
+//! The figures: how each is measured, and what is wanted of it.
 
 use crate::fleet::{Fleet, HEAL_AFTER, Healing};
 use crate::size::{FleetSize, HOUR, MINUTE};
 use crate::trials::{EXACT_STRIDE, Span};
 use crate::years::{self, Plan};
 use anyhow::Result;
-use std::io::Write;
+use bench_report::Report;
 use types::DiskId;
 
 const MOST_GROWTH: f64 = 1.2;
 const MOST_IDLE_ROWS: f64 = 1.2;
 const MOST_IMBALANCE: f64 = 0.05;
 
-/// Prints the figures as they come, and remembers which miss what is wanted.
-pub(crate) struct Report<W> {
-    pub(crate) out: W,
-    pub(crate) missed: Vec<String>,
+/// The loss of a disk, and of a server.
+pub(crate) async fn rebuilds(report: &mut Report, size: FleetSize) -> Result<()> {
+    let mut fleet = Fleet::start(size, Healing::On, EXACT_STRIDE).await?;
+    rebuilds_in(report, &mut fleet, "new").await?;
+    fleet.stop().await;
+    Ok(())
 }
 
-impl<W: Write> Report<W> {
-    /// The loss of a disk, and of a server.
-    pub(crate) async fn rebuilds(&mut self, size: FleetSize) -> Result<()> {
-        let mut fleet = Fleet::start(size, Healing::On, EXACT_STRIDE).await?;
-        self.rebuilds_in(&mut fleet, "new").await?;
-        fleet.stop().await;
-        Ok(())
-    }
+async fn rebuilds_in(report: &mut Report, fleet: &mut Fleet, age: &str) -> Result<()> {
+    // The largest slot takes longest.
+    let (account, table) = (&fleet.hardware.account, &fleet.hardware.table);
+    let largest = table
+        .groups
+        .iter()
+        .max_by_key(|it| account.slot_bytes(it.id));
+    let members = &largest.expect("there are groups").members;
+    let server = fleet.hardware.disk(members[1].disk).server;
+    let disk = members[0].disk;
+    let what = format!("a disk of the {age} cluster");
+    rebuild(report, fleet, &what, &[disk], HOUR).await?;
+    fleet.settle().await?;
+    let disks = fleet.hardware.servers[server].disks.clone();
+    let what = format!("a server of the {age} cluster");
+    rebuild(report, fleet, &what, &disks, 8 * HOUR).await
+}
 
-    async fn rebuilds_in(&mut self, fleet: &mut Fleet, age: &str) -> Result<()> {
-        // The largest slot takes longest.
-        let (account, table) = (&fleet.hardware.account, &fleet.hardware.table);
-        let largest = table
-            .groups
-            .iter()
-            .max_by_key(|it| account.slot_bytes(it.id));
-        let members = &largest.expect("there are groups").members;
-        let server = fleet.hardware.disk(members[1].disk).server;
-        let disk = members[0].disk;
-        let what = format!("a disk of the {age} cluster");
-        self.rebuild(fleet, &what, &[disk], HOUR).await?;
-        fleet.settle().await?;
-        let disks = fleet.hardware.servers[server].disks.clone();
-        let what = format!("a server of the {age} cluster");
-        self.rebuild(fleet, &what, &disks, 8 * HOUR).await
-    }
+async fn rebuild(
+    report: &mut Report,
+    fleet: &mut Fleet,
+    what: &str,
+    disks: &[DiskId],
+    most: u64,
+) -> Result<()> {
+    let span = fleet.rebuild(disks).await?;
+    let (minutes, waiting) = (span.seconds.div_ceil(MINUTE), HEAL_AFTER / MINUTE);
+    let found = format!(
+        "{:.1} TB are rebuilt {minutes} min after the loss, of which {waiting} are the waiting time",
+        span.written as f64 / 1e12
+    );
+    report.check(what, &found, span.seconds <= most);
+    cost(report, span);
+    Ok(())
+}
 
-    async fn rebuild(
-        &mut self,
-        fleet: &mut Fleet,
-        what: &str,
-        disks: &[DiskId],
-        most: u64,
-    ) -> Result<()> {
-        let span = fleet.rebuild(disks).await?;
-        let (minutes, waiting) = (span.seconds.div_ceil(MINUTE), HEAL_AFTER / MINUTE);
-        let found = format!(
-            "{:.1} TB are rebuilt {minutes} min after the loss, of which {waiting} are the waiting time",
-            span.written as f64 / 1e12
-        );
-        self.figure(what, &found, span.seconds <= most)?;
-        self.cost(span)
-    }
+/// The last server is added.
+pub(crate) async fn growth(report: &mut Report, size: FleetSize) -> Result<()> {
+    let before = size.with_servers(size.servers - 1);
+    let mut fleet = Fleet::start(before, Healing::On, EXACT_STRIDE).await?;
+    let (span, least) = fleet.grow().await?;
+    let (ratio, apart) = (
+        span.written as f64 / least as f64,
+        fleet.hardware.imbalance(),
+    );
+    let found = format!(
+        "{ratio:.2} × its share is moved in {:.1} h; disks are then {:.1} % apart",
+        span.seconds as f64 / HOUR as f64,
+        100.0 * apart
+    );
+    let holds = ratio <= MOST_GROWTH && apart <= MOST_IMBALANCE;
+    report.check("a server is added", &found, holds);
+    fleet.stop().await;
+    cost(report, span);
+    Ok(())
+}
 
-    /// The last server is added.
-    pub(crate) async fn growth(&mut self, size: FleetSize) -> Result<()> {
-        let before = size.with_servers(size.servers - 1);
-        let mut fleet = Fleet::start(before, Healing::On, EXACT_STRIDE).await?;
-        let (span, least) = fleet.grow().await?;
-        let (ratio, apart) = (
-            span.written as f64 / least as f64,
-            fleet.hardware.imbalance(),
-        );
-        let found = format!(
-            "{ratio:.2} × its share is moved in {:.1} h; disks are then {:.1} % apart",
-            span.seconds as f64 / HOUR as f64,
-            100.0 * apart
-        );
-        let holds = ratio <= MOST_GROWTH && apart <= MOST_IMBALANCE;
-        self.figure("a server is added", &found, holds)?;
-        fleet.stop().await;
-        self.cost(span)
+/// An idle hour with one object in each group, and one with ten.
+pub(crate) async fn idle(report: &mut Report, size: FleetSize) -> Result<()> {
+    let mut fleet = Fleet::start(size, Healing::On, EXACT_STRIDE).await?;
+    let (few, first) = (fleet.gateways.objects, fleet.idle_hour().await?);
+    for _ in 1..10 {
+        fleet.add_objects().await?;
     }
+    let (many, second) = (fleet.gateways.objects, fleet.idle_hour().await?);
+    let (rows, more_rows) = (first.cost.rows, second.cost.rows);
+    let ratio = more_rows as f64 / rows as f64;
+    let found = format!("{rows} rows with {few} objects, {more_rows} with {many}: {ratio:.2} ×");
+    report.check("an idle hour", &found, ratio <= MOST_IDLE_ROWS);
+    fleet.stop().await;
+    cost(report, second);
+    Ok(())
+}
 
-    /// An idle hour with one object in each group, and one with ten.
-    pub(crate) async fn idle(&mut self, size: FleetSize) -> Result<()> {
-        let mut fleet = Fleet::start(size, Healing::On, EXACT_STRIDE).await?;
-        let (few, first) = (fleet.gateways.objects, fleet.idle_hour().await?);
-        for _ in 1..10 {
-            fleet.add_objects().await?;
-        }
-        let (many, second) = (fleet.gateways.objects, fleet.idle_hour().await?);
-        let (rows, more_rows) = (first.cost.rows, second.cost.rows);
-        let ratio = more_rows as f64 / rows as f64;
-        let found =
-            format!("{rows} rows with {few} objects, {more_rows} with {many}: {ratio:.2} ×");
-        self.figure("an idle hour", &found, ratio <= MOST_IDLE_ROWS)?;
-        fleet.stop().await;
-        self.cost(second)
-    }
-
-    /// Returns the cluster as it is at the end.
-    pub(crate) async fn years(&mut self, plan: Plan) -> Result<Fleet> {
-        let (outcome, fleet) = years::live(plan).await?;
-        let (hardware, span) = (&fleet.hardware, fleet.span());
-        writeln!(
-            self.out,
+/// Returns the cluster as it is at the end.
+async fn years(report: &mut Report, plan: Plan) -> Result<Fleet> {
+    let (outcome, fleet) = years::live(plan).await?;
+    let (hardware, span) = (&fleet.hardware, fleet.span());
+    report.note(format!(
             "seed {}: {} days, {} disks and {} groups at the end, {} dead disks, {} outages of racks, {} new leaders, {:.1} PB moved",
             plan.seed,
             span.seconds / (24 * HOUR),
@@ -113,72 +107,63 @@ impl<W: Write> Report<W> {
             outcome.deaths,
             outcome.rack_outages,
             outcome.leaders,
-            span.written as f64 / 1e15
-        )?;
-        let found = match (outcome.loss, hardware.account.least_spare) {
-            (Some((day, groups)), _) => format!("data of {groups} groups on day {day}"),
-            (None, Some(spare)) => {
-                format!("nothing; every group always had {spare} slots to spare")
-            }
-            (None, None) => "nothing".to_owned(),
-        };
-        self.figure("lost", &found, hardware.account.lost.is_empty())?;
-        let found = match &outcome.stalls[..] {
-            [] => format!(
-                "never; the longest healing took {} min",
-                outcome.longest_healing / MINUTE
-            ),
-            [first, ..] => format!("{} times, first: {first}", outcome.stalls.len()),
-        };
-        self.figure("an operator is needed", &found, outcome.stalls.is_empty())?;
-        let (apart, disks) = outcome.imbalance;
-        let found = format!("at most {:.1} % apart, with {disks} disks", 100.0 * apart);
-        self.figure("disks at rest", &found, apart <= MOST_IMBALANCE)?;
-        self.arrivals("added servers", &outcome.growth)?;
-        self.arrivals("replaced disks", &outcome.refills)?;
-        self.cost(span)?;
-        Ok(fleet)
-    }
-
-    /// The years, and then the loss of a disk and of a server.
-    pub(crate) async fn ageing(&mut self, plan: Plan) -> Result<()> {
-        let mut fleet = self.years(plan).await?;
-        if fleet.ensure_whole().is_ok() && plan.healing == Healing::On {
-            self.rebuilds_in(&mut fleet, "grown").await?;
+            span.written as f64 / 1e15));
+    let found = match (outcome.loss, hardware.account.least_spare) {
+        (Some((day, groups)), _) => format!("data of {groups} groups on day {day}"),
+        (None, Some(spare)) => {
+            format!("nothing; every group always had {spare} slots to spare")
         }
-        fleet.stop().await;
-        Ok(())
-    }
+        (None, None) => "nothing".to_owned(),
+    };
+    report.check("lost", &found, hardware.account.lost.is_empty());
+    let found = match &outcome.stalls[..] {
+        [] => format!(
+            "never; the longest healing took {} min",
+            outcome.longest_healing / MINUTE
+        ),
+        [first, ..] => format!("{} times, first: {first}", outcome.stalls.len()),
+    };
+    report.check("an operator is needed", &found, outcome.stalls.is_empty());
+    let (apart, disks) = outcome.imbalance;
+    let found = format!("at most {:.1} % apart, with {disks} disks", 100.0 * apart);
+    report.check("disks at rest", &found, apart <= MOST_IMBALANCE);
+    arrivals(report, "added servers", &outcome.growth);
+    arrivals(report, "replaced disks", &outcome.refills);
+    cost(report, span);
+    Ok(fleet)
+}
 
-    fn arrivals(&mut self, what: &str, ratios: &[(f64, usize)]) -> Result<()> {
-        let Some((most, servers)) = ratios.iter().max_by(|a, b| a.0.total_cmp(&b.0)) else {
-            return Ok(());
-        };
-        let count = ratios.len();
-        let mean = ratios.iter().map(|it| it.0).sum::<f64>() / count as f64;
-        let found = format!(
-            "{count} have cost {mean:.2} × their share on average, and at most {most:.2} ×, with {servers} servers"
-        );
-        self.figure(what, &found, *most <= MOST_GROWTH)
+/// The years, and then the loss of a disk and of a server.
+pub(crate) async fn ageing(report: &mut Report, plan: Plan) -> Result<()> {
+    let mut fleet = years(report, plan).await?;
+    if fleet.ensure_whole().is_ok() && plan.healing == Healing::On {
+        rebuilds_in(report, &mut fleet, "grown").await?;
     }
+    fleet.stop().await;
+    Ok(())
+}
 
-    fn figure(&mut self, what: &str, found: &str, holds: bool) -> Result<()> {
-        let verdict = if holds { "ok" } else { "MISSED" };
-        self.missed.extend((!holds).then(|| what.to_owned()));
-        Ok(writeln!(self.out, "{verdict:<7}{what}: {found}")?)
-    }
+fn arrivals(report: &mut Report, what: &str, ratios: &[(f64, usize)]) {
+    let Some((most, servers)) = ratios.iter().max_by(|a, b| a.0.total_cmp(&b.0)) else {
+        return;
+    };
+    let count = ratios.len();
+    let mean = ratios.iter().map(|it| it.0).sum::<f64>() / count as f64;
+    let found = format!(
+        "{count} have cost {mean:.2} × their share on average, and at most {most:.2} ×, with {servers} servers"
+    );
+    report.check(what, &found, *most <= MOST_GROWTH);
+}
 
-    fn cost(&mut self, Span { cost, lived, .. }: Span) -> Result<()> {
-        let each = |count: u64| count / lived.max(1);
-        Ok(writeln!(
-            self.out,
+fn cost(report: &mut Report, Span { cost, lived, .. }: Span) {
+    let each = |count: u64| count / lived.max(1);
+    report.note(format!(
             "       in each of {lived} s that the service ran: {} rows read, {} calls, {} kB; {:.1} MB in all for the group table",
             each(cost.rows),
             each(cost.calls),
             each(cost.bytes) / 1000,
             cost.table_bytes as f64 / 1e6
-        )?)
-    }
+        ));
 }
 
 #[cfg(test)]
@@ -202,17 +187,17 @@ mod tests {
         is_verbose: false,
     };
 
-    async fn report_of(plan: Plan) -> (Vec<String>, String) {
-        let (out, missed) = (Vec::new(), Vec::new());
-        let mut report = Report { out, missed };
-        report.years(plan).await.unwrap().stop().await;
-        (report.missed, String::from_utf8(report.out).unwrap())
+    async fn report_of(plan: Plan) -> Report {
+        let mut report = Report::quiet();
+        years(&mut report, plan).await.unwrap().stop().await;
+        report
     }
 
     /// A small cluster grows and loses disks and racks for a year. It loses no data, needs no operator, and stays even.
     #[tokio::test(start_paused = true)]
     async fn a_small_fleet_looks_after_itself() {
-        let (missed, text) = report_of(YEAR).await;
+        let report = report_of(YEAR).await;
+        let (missed, text) = (report.missed(), report.to_string());
         assert!(missed.is_empty(), "{text}");
         assert!(
             text.contains("added servers") && text.contains("replaced disks"),
@@ -229,8 +214,9 @@ mod tests {
             healing: Healing::Off,
             ..YEAR
         };
-        let (missed, text) = report_of(plan).await;
-        assert!(missed.contains(&"lost".to_owned()), "{text}");
-        assert_eq!(report_of(plan).await.1, text);
+        let report = report_of(plan).await;
+        let (missed, text) = (report.missed(), report.to_string());
+        assert!(missed.contains(&"lost"), "{text}");
+        assert_eq!(report_of(plan).await.to_string(), text);
     }
 }

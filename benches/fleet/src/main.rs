@@ -30,11 +30,10 @@ mod wire;
 mod years;
 
 use anyhow::{Result, ensure};
+use bench_report::Report;
 use clap::{Parser, ValueEnum};
-use figures::Report;
 use fleet::Healing;
 use size::FleetSize;
-use std::io::Write;
 use std::time::Instant;
 use years::Plan;
 
@@ -94,26 +93,19 @@ async fn main() -> Result<()> {
         true => Figure::value_variants(),
         false => &options.figures,
     };
-    let (out, missed) = (std::io::stdout(), Vec::new());
-    let mut report = Report { out, missed };
+    let mut report = Report::default();
     for figure in figures {
         let began = Instant::now();
         match figure {
-            Figure::Rebuild => report.rebuilds(size).await?,
-            Figure::Growth => report.growth(size).await?,
-            Figure::Idle => report.idle(size).await?,
-            Figure::Years => report.ageing(plan).await?,
+            Figure::Rebuild => figures::rebuilds(&mut report, size).await?,
+            Figure::Growth => figures::growth(&mut report, size).await?,
+            Figure::Idle => figures::idle(&mut report, size).await?,
+            Figure::Years => figures::ageing(&mut report, plan).await?,
         }
-        writeln!(
-            report.out,
-            "       simulated in {} s",
-            began.elapsed().as_secs()
-        )?;
+        let seconds = began.elapsed().as_secs();
+        report.note(format!("       simulated in {seconds} s"));
     }
-    ensure!(
-        report.missed.is_empty(),
-        "missed: {}",
-        report.missed.join(", ")
-    );
+    let missed = report.missed();
+    ensure!(missed.is_empty(), "missed: {}", missed.join(", "));
     Ok(())
 }

@@ -1,7 +1,9 @@
 //! Several measurements of one quantity as one figure, and the test whether two figures differ.
 
+use serde::Serialize;
+
 /// Median and spread of several measurements.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Figure {
     pub median: f64,
     pub least: f64,
@@ -63,6 +65,24 @@ impl Figure {
     }
 }
 
+/// NaN without values.
+pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
+    Figure::of(values).map_or(f64::NAN, |figure| figure.median)
+}
+
+/// The smallest time that this percentage of times does not exceed. Zero without times.
+///
+/// # Panics
+/// If a time is NaN.
+pub fn percentile<T: Copy + Default + PartialOrd>(times: &mut [T], percent: usize) -> T {
+    times.sort_unstable_by(|one, other| one.partial_cmp(other).expect("a time is a number"));
+    let rank = (times.len() * percent).div_ceil(100);
+    times
+        .get(rank.saturating_sub(1))
+        .copied()
+        .unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,6 +97,15 @@ mod tests {
         assert_eq!((odd.least, odd.median, odd.most), (1.0, 2.0, 3.0));
         assert_eq!(of(&[4.0, 1.0, 2.0, 3.0]).median, 2.5);
         assert_eq!(Figure::of([]), None);
+    }
+
+    #[test]
+    fn percentiles_are_of_the_nearest_rank() {
+        let mut values: Vec<f64> = (1..=200).rev().map(f64::from).collect();
+        assert_eq!(percentile(&mut values, 50), 100.0);
+        assert_eq!(percentile(&mut values, 99), 198.0);
+        assert_eq!(percentile(&mut [7.0], 99), 7.0);
+        assert_eq!(percentile::<f64>(&mut [], 50), 0.0);
     }
 
     /// A change counts if it exceeds the spread of both runs and is large enough to matter.

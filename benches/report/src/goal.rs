@@ -1,6 +1,6 @@
 //! What is wanted of a figure, and whether it is met.
 
-use std::fmt::Write;
+use crate::{Table, cell};
 
 /// A quantity with its bound.
 pub struct Goal {
@@ -26,27 +26,23 @@ impl Goal {
     }
 }
 
-/// A Markdown table, which is also readable in a terminal.
-pub fn table(goals: &[Goal]) -> String {
-    let mut out = String::from("| goal | wanted | measured | |\n|---|---|---|---|\n");
+/// Each goal with its verdict.
+pub fn table(goals: &[Goal]) -> Table {
+    let mut table = Table::new(&["goal", "wanted", "measured", ""]);
     for goal in goals {
         let (sign, bound) = match goal.bound {
             Bound::AtLeast(bound) => ("≥", bound),
             Bound::AtMost(bound) => ("≤", bound),
         };
-        let value = goal.value.map_or("–".into(), |value| format!("{value:.2}"));
         let verdict = match goal.met() {
             Some(true) => "met",
             Some(false) => "**missed**",
             None => "not measured",
         };
-        let _ = writeln!(
-            out,
-            "| {} | {sign} {bound} | {value} | {verdict} |",
-            goal.what
-        );
+        let wanted = format!("{sign} {bound}");
+        table.row(&goal.what, [wanted, cell(goal.value, 2), verdict.into()]);
     }
-    out
+    table
 }
 
 #[cfg(test)]

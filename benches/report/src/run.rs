@@ -114,7 +114,8 @@ impl Run {
 }
 
 impl Machine {
-    fn this(folder: &Path) -> Self {
+    /// This machine, with the file system of `folder`.
+    pub fn this(folder: &Path) -> Self {
         let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
         let name = info
             .lines()
@@ -148,4 +149,23 @@ fn output_of(program: &str, arguments: &[&str]) -> String {
     let done = Command::new(program).args(arguments).output();
     let text = done.map(|done| String::from_utf8_lossy(&done.stdout).trim().to_owned());
     text.unwrap_or_else(|_| "unknown".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A saved run is read even if it lacks every field that has a default.
+    #[test]
+    fn earlier_runs_are_read() {
+        let saved = r#"{
+            "profile": "release", "commit": "0000000", "large": 1,
+            "machine": {"processor": "", "cores": 2, "memory_gib": 8, "kernel": "6.1", "file_system": "ext4"},
+            "cases": {"get": {"strongroom": [
+                {"seconds": 2.0, "bytes": 1000000000, "requests": 1, "p50": 1.0, "p99": 1.0, "client_cpu": 0.1}
+            ]}}
+        }"#;
+        let run: Run = serde_json::from_str(saved).unwrap();
+        assert_eq!(run.speed("get", "strongroom"), Figure::of([0.5]));
+    }
 }

@@ -2,18 +2,25 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The results of one measurement. `benches/src/load/job.rs` explains them.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// The results of one measurement. Saved runs contain it, so a new field needs a default.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Sample {
+    /// From the first request to the last response. Connecting does not count.
     pub seconds: f64,
+    /// Bytes of all bodies.
     pub bytes: u64,
     pub requests: u64,
+    /// Milliseconds for a request: median and 99th percentile.
     pub p50: f64,
     pub p99: f64,
+    /// Median milliseconds to the first byte of a body. 0 without bodies.
     #[serde(default)]
     pub first: f64,
+    /// Seconds of processor time of a client that has its own process.
     pub client_cpu: f64,
+    /// The same for the processes that are measured. `None` if they do not run on this machine.
     pub server_cpu: Option<f64>,
+    /// Their memory before the measurement, and the sum of their highest values during it.
     pub memory: Option<[u64; 2]>,
     /// Mean milliseconds of a lookup, for servers that report it.
     #[serde(default)]
@@ -35,6 +42,7 @@ impl Sample {
         self.bytes as f64 / 1e9 / self.seconds
     }
 
+    /// Requests a second.
     pub fn rate(&self) -> f64 {
         self.requests as f64 / self.seconds
     }

@@ -7,10 +7,10 @@ use crate::Options;
 use crate::fio::{self, Job};
 use crate::world::{self, Shards};
 use anyhow::Result;
+use bench_report::{Report, Sample};
 use disk::EngineChoice;
 use std::sync::Arc;
 use std::time::Duration;
-use strongroom_benches::report::{Report, Sample};
 use strongroom_benches::run::{closed_loop, runtime};
 use strongroom_benches::slow::Slow;
 use types::block::SEALED_SEGMENT_BYTES;
@@ -78,7 +78,7 @@ async fn durable(
         world::clean(&folder)?;
     }
     let case = format!("durable appends of 1 MiB, {name}");
-    report.compare(&case, "GB/s", Sample::rate, &pairs, Some(0.85));
+    report.compare(&case, "GB/s", Sample::throughput, &pairs, Some(0.85));
     Ok(())
 }
 
@@ -98,7 +98,7 @@ async fn group_commit(report: &mut Report) -> Result<()> {
             }
         });
         let sample = sample.await?;
-        let a_sync = sample.operations as f64 / (slow.syncs() - before) as f64;
+        let a_sync = sample.requests as f64 / (slow.syncs() - before) as f64;
         let case = format!("records a sync of 2 ms, {writers} writers");
         let wanted = 0.4 * writers as f64;
         report.figure(&case, "", vec![a_sync], Some(wanted));

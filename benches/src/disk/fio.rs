@@ -1,11 +1,10 @@
 //! fio with io_uring and without the page cache, as the engine works.
 
 use anyhow::{Context, Result, ensure};
+use bench_report::Sample;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
-use strongroom_benches::report::Sample;
 
 /// A job for fio.
 pub(crate) struct Job<'a> {
@@ -78,10 +77,10 @@ pub(crate) fn run(job: &Job<'_>) -> Result<Sample> {
     let p99 = number(&result["clat_ns"]["percentile"]["99.000000"])?;
     Ok(Sample {
         bytes: result["io_bytes"].as_u64().context("bytes of fio")?,
-        operations: result["total_ios"].as_u64().context("requests of fio")?,
-        took: Duration::from_secs_f64(took),
-        cpu: Duration::from_secs_f64(cpu),
-        p99: Duration::from_secs_f64(p99 / 1e9),
+        requests: result["total_ios"].as_u64().context("requests of fio")?,
+        seconds: took,
+        server_cpu: Some(cpu),
+        p99: p99 / 1e6,
         ..Sample::default()
     })
 }

@@ -7,21 +7,18 @@ use crate::Options;
 use crate::fio::{self, Job};
 use crate::world;
 use anyhow::{Context, Result, ensure};
+use bench_report::{Report, Sample};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 use strongroom_benches::process::cpu_of;
-use strongroom_benches::report::{Report, Sample};
-use types::block::FRAMED_BLOCK_BYTES;
 
 const SECONDS: u64 = 3;
 /// Number of shards on the disk.
 const COUNT: u64 = 3000;
 /// Number of readers, and queue depth of fio.
 const AT_ONCE: usize = 32;
-/// Bytes of a shard that a client gets, and that the disk reads.
-const SHARD: u64 = 16 * FRAMED_BLOCK_BYTES as u64;
+/// Bytes of a shard that the disk reads.
 const RECORD: u64 = (1 << 20) + (8 << 10);
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
@@ -52,7 +49,7 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
         let alone = fio::run(&job)?;
         // Both at once, because the machine does both when the API reads from the disk.
         let as_fast = Job {
-            rate: Some(through.rate() * 1e9),
+            rate: Some(through.throughput() * 1e9),
             ..job
         };
         let both = std::thread::scope(|scope| {
@@ -62,7 +59,7 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
             Ok::<_, anyhow::Error>((hyper?, disk?))
         })?;
         let cached = memory.read(&folder, "read", COUNT)?;
-        let least = match hyper.rate() < alone.rate() {
+        let least = match hyper.throughput() < alone.throughput() {
             true => hyper,
             false => alone,
         };
@@ -83,7 +80,7 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
         ),
         ("HTTP, 1 MiB, no disk, beside hyper", from_memory, None),
     ] {
-        report.compare(case, "GB/s", Sample::rate, &pairs, wanted);
+        report.compare(case, "GB/s", Sample::throughput, &pairs, wanted);
     }
     world::clean(&folder)
 }
@@ -140,22 +137,9 @@ impl Server {
         let cpu = cpu_of(&self.process.id().to_string()).saturating_sub(before);
         let why = String::from_utf8_lossy(&done.stderr);
         ensure!(done.status.success(), "reading: {}", why.trim());
-        let output = String::from_utf8(done.stdout)?;
-        let told_of = |name: &str| {
-            let mut words = output.split_whitespace().skip_while(|word| *word != name);
-            words
-                .nth(1)
-                .with_context(|| format!("{name} in {output:?}"))
-        };
-        let operations: u64 = told_of("shards")?.parse()?;
-        let bytes = operations * SHARD;
         Ok(Sample {
-            bytes,
-            operations,
-            took: Duration::from_secs_f64(bytes as f64 / 1e9 / told_of("GB/s")?.parse::<f64>()?),
-            cpu,
-            p99: Duration::from_secs_f64(told_of("p99")?.parse::<f64>()? / 1e3),
-            ..Sample::default()
+            server_cpu: Some(cpu.as_secs_f64()),
+            ..serde_json::from_slice(&done.stdout)?
         })
     }
 }

@@ -22,10 +22,10 @@ mod scale;
 mod world;
 
 use anyhow::{Context, Result, bail};
+use bench_report::Report;
 use mimalloc::MiMalloc;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use strongroom_benches::report::Report;
 
 /// As in `strongroom`.
 #[global_allocator]

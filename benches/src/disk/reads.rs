@@ -6,12 +6,12 @@ use crate::Options;
 use crate::fio::{self, Job};
 use crate::world::{self, Shards, read};
 use anyhow::{Context, Result};
+use bench_report::{Report, Sample};
 use disk::EngineChoice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use storage_node::Node;
-use strongroom_benches::report::{Report, Sample};
 use strongroom_benches::run::{beside_busy_processors, closed_loop, runtime};
 use types::block::{FRAMED_BLOCK_BYTES, SEALED_SEGMENT_BYTES};
 use types::{ByteCount, ByteOffset};
@@ -87,7 +87,7 @@ async fn large_reads(
         pairs.push((ours.await?, fio::run(&job)?));
     }
     let case = format!("sequential, shards of 1 MiB, {engine}");
-    report.compare(&case, "GB/s", Sample::rate, &pairs, Some(0.9));
+    report.compare(&case, "GB/s", Sample::throughput, &pairs, Some(0.9));
 
     let mut pairs = Vec::new();
     for _ in 0..options.rounds {
@@ -105,7 +105,7 @@ async fn large_reads(
         pairs.push((ours.await?, fio::run(&job)?));
     }
     let case = format!("random, 64 KiB, 32 at once, {engine}");
-    report.compare(&case, "/s", Sample::operations, &pairs, Some(0.9));
+    report.compare(&case, "/s", Sample::rate, &pairs, Some(0.9));
     Ok(())
 }
 
@@ -131,13 +131,13 @@ async fn small_reads(options: &Options, report: &mut Report, folder: &Path) -> R
         beside_busy.push((ours, beside_busy_processors(|| fio::run(&job))?));
     }
     let case = "random, 4 KiB, 32 at once";
-    report.compare(case, "/s", Sample::operations, &beside_one, Some(0.8));
+    report.compare(case, "/s", Sample::rate, &beside_one, Some(0.8));
     // The speed of a disk can depend on the number of threads that use it.
     let two = format!("{case}, beside fio of two threads");
-    report.compare(&two, "/s", Sample::operations, &beside_two, None);
+    report.compare(&two, "/s", Sample::rate, &beside_two, None);
     // A storage server uses all processors, which a virtual disk may need, too.
     let busy = format!("{case}, beside fio while the other processors are busy");
-    report.compare(&busy, "/s", Sample::operations, &beside_busy, None);
+    report.compare(&busy, "/s", Sample::rate, &beside_busy, None);
     world::close(node).await;
     for (engine, name) in [
         (EngineChoice::Auto, "io_uring"),
@@ -177,7 +177,7 @@ async fn by_itself(
         pairs.push((ours.await?, other));
     }
     let case = format!("random, 4 KiB, engine alone, {name}");
-    report.compare(&case, "/s", Sample::operations, &pairs, None);
+    report.compare(&case, "/s", Sample::rate, &pairs, None);
     Ok(())
 }
 

@@ -6,13 +6,13 @@ use crate::Options;
 use crate::reads::{ONE_BLOCK, scatter};
 use crate::world::{self, Shards, read};
 use anyhow::{Context, Result, bail, ensure};
+use bench_report::{Report, Sample, median, print};
 use disk::EngineChoice;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use strongroom_benches::process::resident;
-use strongroom_benches::report::{Report, Sample, median, print};
 use strongroom_benches::run::{closed_loop, runtime};
 
 const TIME: Duration = Duration::from_secs(3);
@@ -32,7 +32,7 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
     for shards in sizes {
         rates.push(one(options, report, shards)?);
     }
-    let medians = rates.into_iter().map(|rates| median(rates.into_iter()));
+    let medians = rates.into_iter().map(median);
     let medians: Vec<f64> = medians.collect();
     let case = format!("random 4 KiB at {} shards / at 10000", options.shards);
     let ratio = medians[medians.len() - 1] / medians[0];
@@ -140,7 +140,7 @@ pub(crate) fn opened(folder: &str, shards: &str, rest: &[String]) -> Result<()> 
                 }
             })
             .await?;
-            print(&sample.operations().to_string());
+            print(&sample.rate().to_string());
         }
         world::close(node).await;
         Ok(())

@@ -1,6 +1,6 @@
-//! The jobs for the load program, and their results.
+//! The jobs for the load program.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::path::PathBuf;
 
 /// One measurement.
@@ -84,25 +84,4 @@ pub(crate) enum Framing {
     /// As boto3 does it: over http with SHA-256 and CRC32 in the head, over https in aws-chunks with a CRC32 after
     /// them. In both cases the client waits until the server asks for the body.
     Boto,
-}
-
-/// The results of a job.
-#[derive(Serialize)]
-pub(crate) struct Seen {
-    /// From the first request to the last answer. Connecting does not count.
-    pub(crate) seconds: f64,
-    /// Bytes of all bodies.
-    pub(crate) bytes: u64,
-    pub(crate) requests: u64,
-    /// Milliseconds for a request: median and 99th percentile.
-    pub(crate) p50: f64,
-    pub(crate) p99: f64,
-    /// Median milliseconds to the first byte of a body. 0 without bodies.
-    pub(crate) first: f64,
-    /// The client's processor time in seconds.
-    pub(crate) client_cpu: f64,
-    /// The processor time of the server's processes. `None` if they do not run on this machine.
-    pub(crate) server_cpu: Option<f64>,
-    /// Their memory before the job, and the sum of their highest values during it.
-    pub(crate) memory: Option<[u64; 2]>,
 }

@@ -15,7 +15,7 @@
 //! content.rs      the content of objects
 //! connection.rs   a connection with or without TLS; heads and bodies
 //! request.rs      signed request heads
-//! job.rs          jobs and results
+//! job.rs          jobs
 //! work.rs         runs and measures a job with many clients
 //! steady.rs       streams that run until they are stopped
 //! upload.rs       bodies as real clients frame them

@@ -8,9 +8,9 @@ use crate::connection::{Connection, WrongBytes};
 use crate::content::Object;
 use crate::job::{Framing, Job};
 use crate::process;
-use crate::watch::percentile;
 use crate::work::Bench;
 use anyhow::Result;
+use bench_report::{Sample, percentile};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::io::{Write, stdin, stdout};
@@ -50,19 +50,12 @@ enum Round {
 
 /// What happened since the last report.
 #[derive(Serialize)]
-struct Report {
-    seconds: f64,
-    bytes: u64,
-    /// Rounds that have succeeded.
-    requests: usize,
-    /// Milliseconds for such a round. If there was none, the length of the window.
-    p50: f64,
-    p99: f64,
-    failed: u64,
-    /// Why the first of them failed.
+struct Window {
+    /// Its requests are the rounds that have succeeded. If there was none, its percentiles are the length of the window.
+    #[serde(flatten)]
+    sample: Sample,
+    /// Why the first of the other rounds failed.
     failure: Option<String>,
-    client_cpu: f64,
-    server_cpu: Option<f64>,
 }
 
 #[derive(Default)]
@@ -118,22 +111,26 @@ impl Load<'_> {
             let mut tally = std::mem::take(&mut *self.tally());
             let now = clocks()?;
             let seconds = (now.0 - before.0).as_secs_f64();
-            let requests = tally.milliseconds.len();
+            let requests = tally.milliseconds.len() as u64;
             if requests == 0 {
                 tally.milliseconds.push(seconds * 1e3);
             }
-            let report = Report {
+            let sample = Sample {
                 seconds,
                 bytes,
                 requests,
                 p50: percentile(&mut tally.milliseconds, 50),
                 p99: percentile(&mut tally.milliseconds, 99),
                 failed: tally.failed,
-                failure: tally.failure,
                 client_cpu: now.1 - before.1,
                 server_cpu: now.2.zip(before.2).map(|(now, before)| now - before),
+                ..Sample::default()
             };
-            writeln!(stdout(), "{}", serde_json::to_string(&report)?)?;
+            let window = Window {
+                sample,
+                failure: tally.failure,
+            };
+            writeln!(stdout(), "{}", serde_json::to_string(&window)?)?;
             before = now;
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! What a job costs: time, processor time and memory.
 
-use crate::job::Seen;
 use crate::process;
 use anyhow::Result;
+use bench_report::{Sample, percentile};
 use std::time::Instant;
 
 /// Milliseconds of one request.
@@ -58,7 +58,7 @@ impl Watch {
 }
 
 impl Started {
-    pub(crate) fn stop(self, took: &[Took]) -> Result<Seen> {
+    pub(crate) fn stop(self, took: &[Took]) -> Result<Sample> {
         let seconds = self.clock.elapsed().as_secs_f64();
         let client = process::cpu_seconds("self")?;
         let servers = &self.watch.servers;
@@ -67,7 +67,7 @@ impl Started {
         let memory = self.watch.memory.zip(peak);
         let mut all: Vec<f64> = took.iter().map(|took| took.all).collect();
         let mut first: Vec<f64> = took.iter().filter_map(|took| took.first).collect();
-        Ok(Seen {
+        Ok(Sample {
             seconds,
             bytes: took.iter().map(|took| took.bytes).sum(),
             requests: took.len() as u64,
@@ -77,27 +77,7 @@ impl Started {
             client_cpu: client - self.client,
             server_cpu: cpu.zip(self.server).map(|(after, before)| after - before),
             memory: memory.map(|(before, peak)| [before, peak]),
+            ..Sample::default()
         })
-    }
-}
-
-/// The smallest value that this percentage of values does not exceed. 0 without values.
-pub(crate) fn percentile(values: &mut [f64], percent: usize) -> f64 {
-    values.sort_by(f64::total_cmp);
-    let rank = (values.len() * percent).div_ceil(100);
-    values.get(rank.saturating_sub(1)).copied().unwrap_or(0.0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn percentiles_are_of_the_nearest_rank() {
-        let mut values: Vec<f64> = (1..=200).rev().map(f64::from).collect();
-        assert_eq!(percentile(&mut values, 50), 100.0);
-        assert_eq!(percentile(&mut values, 99), 198.0);
-        assert_eq!(percentile(&mut [7.0], 99), 7.0);
-        assert_eq!(percentile(&mut [], 50), 0.0);
     }
 }

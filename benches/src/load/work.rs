@@ -2,11 +2,12 @@
 
 use crate::connection::{self, Connection};
 use crate::content::{Object, pattern};
-use crate::job::{Framing, Job, Seen, Work};
+use crate::job::{Framing, Job, Work};
 use crate::request::{Endpoint, UNSIGNED};
 use crate::upload::Upload;
 use crate::watch::{Took, Watch};
 use anyhow::{Context, Result, anyhow, ensure};
+use bench_report::Sample;
 use rustls::ClientConfig;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Barrier};
@@ -31,7 +32,7 @@ pub(crate) struct Bench<'a, W = Work> {
 }
 
 /// Runs a job.
-pub(crate) fn run(job: &Job) -> Result<Seen> {
+pub(crate) fn run(job: &Job) -> Result<Sample> {
     let bench = Bench::new(job)?;
     match job.work {
         Work::Bucket => bench.measure(1, |connection, _| {
@@ -151,7 +152,7 @@ impl<'a, W: Sync> Bench<'a, W> {
         &self,
         requests: u64,
         each: impl Fn(&mut Connection, u64) -> Result<Took> + Sync,
-    ) -> Result<Seen> {
+    ) -> Result<Sample> {
         let watch = Watch::new(&self.job.processes)?;
         let begin = Barrier::new(self.job.clients + 1);
         let next = AtomicU64::new(0);
@@ -316,7 +317,7 @@ impl<'a, W: Sync> Bench<'a, W> {
     }
 
     /// A multipart upload, including its creation and completion.
-    fn parts(&self, object: Object, part: u64, framing: Framing) -> Result<Seen> {
+    fn parts(&self, object: Object, part: u64, framing: Framing) -> Result<Sample> {
         let path = self.path(object);
         let ask = |query: &str, body: &str| {
             self.send_document(&mut self.connect()?, "POST", &path, query, body)

@@ -7,6 +7,7 @@
 
 use crate::Options;
 use anyhow::{Context, Result, ensure};
+use bench_report::Report;
 use metadata::trail::AuditTrail;
 use metadata::{RecordSelection, TrailReading};
 use seal::StorageKey;
@@ -15,7 +16,6 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 use std::time::Instant;
-use strongroom_benches::report::Report;
 use strongroom_benches::run::runtime;
 use types::wire::metadata::WallTime;
 use types::wire::origin::RequestOrigin;

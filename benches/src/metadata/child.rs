@@ -1,6 +1,7 @@
 //! Child processes that measure something, or that are killed.
 
 use anyhow::{Context, Result, ensure};
+use bench_report::print;
 use metadata::Store;
 use metadata::store::StartEngine;
 use serde::de::DeserializeOwned;
@@ -8,7 +9,6 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use strongroom_benches::report::print;
 
 /// A child stores for this long before it is killed.
 const STORES: Duration = Duration::from_secs(3);

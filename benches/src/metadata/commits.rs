@@ -8,12 +8,12 @@ use crate::Options;
 use crate::fixed::GATEWAY;
 use crate::world::{Running, Service, clean};
 use anyhow::{Context, Result};
+use bench_report::Report;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use strongroom_benches::report::Report;
 use strongroom_benches::run::{closed_loop, runtime};
 use strongroom_benches::slow::Slow;
 use types::attributes::Attributes;
@@ -52,10 +52,10 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
                     async move { commits.one().await.map(|()| 0) }
                 })
                 .await?;
-                shared.push(sample.operations as f64 / (disk.syncs() - before) as f64);
-                rates.push(sample.operations());
-                p50.push(sample.p50.as_secs_f64() * 1e3);
-                cpu.push(sample.cpu.as_secs_f64() * 1e6 / sample.operations as f64);
+                shared.push(sample.requests as f64 / (disk.syncs() - before) as f64);
+                rates.push(sample.rate());
+                p50.push(sample.p50);
+                cpu.extend(sample.cpu_a_request().map(|millis| millis * 1e3));
             }
             let case = format!("{writers} writers, a sync takes 2 ms: commits a sync");
             report.figure(&case, "", shared, Some(WANTED * writers as f64));

@@ -6,6 +6,7 @@ use crate::fixed::prefix_of;
 use crate::world::{cache, clean, filled, random, rows_of, size, whole};
 use crate::{FEW, Options, child, file_reads};
 use anyhow::{Context, Result, bail, ensure};
+use bench_report::{Report, percentile, print};
 use metadata::store::{ReplacementPart, RowCacheConfig, StartEngine};
 use metadata::{OpenOutcome, Store, StoreError, object_list, object_lookup};
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,6 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 use strongroom_benches::process::{cpu_of, resident};
-use strongroom_benches::report::{Report, percentile, print};
 use types::wire::metadata::ListObjects;
 
 /// The argument that starts this program as a child.

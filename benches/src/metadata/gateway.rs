@@ -9,6 +9,7 @@ use crate::fixed::{GATEWAY, secrets};
 use crate::world::{CLUSTER, SERVER, filled, log_of, profile, random, rows_of, whole};
 use crate::{FEW, Options};
 use anyhow::{Context, Result, ensure};
+use bench_report::{Report, Sample};
 use bytes::Bytes;
 use ca::{Authority, Identity, PeerCertificate, Role};
 use client::{Client, ClientConfig, MetadataRouter};
@@ -25,7 +26,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use strongroom_benches::report::{Report, Sample};
 use strongroom_benches::run::closed_loop;
 use tokio::runtime::{Builder, Runtime};
 use types::DiskId;
@@ -116,10 +116,10 @@ impl Measuring<'_> {
                 continue;
             }
             let each = |after: Duration, before: Duration| {
-                after.saturating_sub(before).as_secs_f64() * 1e6 / sample.operations as f64
+                after.saturating_sub(before).as_secs_f64() * 1e6 / sample.requests as f64
             };
-            rates.push(sample.operations());
-            p50.push(sample.p50.as_secs_f64() * 1e6);
+            rates.push(sample.rate());
+            p50.push(sample.p50 * 1e3);
             inside.push(each(cpu_of(METADATA)?, before.0));
             outside.push(each(cpu_of(GATEWAYS)?, before.1));
         }

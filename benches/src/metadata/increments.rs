@@ -4,12 +4,12 @@ use crate::Options;
 use crate::fill::Filler;
 use crate::world::{Running, filled, log_of};
 use anyhow::Result;
+use bench_report::Report;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
 use std::time::Instant;
-use strongroom_benches::report::Report;
 use strongroom_benches::run::runtime;
 
 pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {

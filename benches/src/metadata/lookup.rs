@@ -8,8 +8,8 @@
 use crate::world::{Running, cache, filled, log_of, random, rows_of};
 use crate::{FEW, Options};
 use anyhow::Result;
+use bench_report::{Report, percentile};
 use std::time::{Duration, Instant};
-use strongroom_benches::report::{Report, percentile};
 use strongroom_benches::run::runtime;
 use types::size::MIB;
 use types::wire::metadata::Bucket;

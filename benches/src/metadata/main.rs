@@ -45,11 +45,11 @@ mod versions;
 mod world;
 
 use anyhow::{Context, Result, bail};
+use bench_report::Report;
 use metadata::store::RowCacheConfig;
 use mimalloc::MiMalloc;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use strongroom_benches::report::Report;
 use types::ByteCount;
 use types::size::MIB;
 use types::wire::row_cache::RowEngine;

@@ -7,13 +7,13 @@ use crate::fill::Filler;
 use crate::world::{FillRecord, Running, cache, cool, filled, rows_of, size};
 use crate::{FEW, Options, child, file_reads};
 use anyhow::{Result, bail};
+use bench_report::{Report, print};
 use metadata::store::RowCacheConfig;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use strongroom_benches::process::resident;
-use strongroom_benches::report::{Report, print};
 use strongroom_benches::run::runtime;
 use types::ByteCount;
 

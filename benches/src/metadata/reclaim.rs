@@ -7,11 +7,11 @@
 use crate::Options;
 use crate::world::{FillRecord, Running, clean, fill, profile};
 use anyhow::Result;
+use bench_report::Report;
 use futures::future::try_join_all;
 use metadata::ServerConfig;
 use metadata::tables::{CONDEMNED_BLOBS, DEAD_BLOBS, DISKS, SHARD_DELETIONS, SPENT_RUNS};
 use std::time::{Duration, Instant};
-use strongroom_benches::report::Report;
 use strongroom_benches::run::runtime;
 use types::DiskId;
 use types::wire::UpkeepService;

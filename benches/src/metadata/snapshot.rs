@@ -10,13 +10,13 @@ use crate::Options;
 use crate::commits::Commits;
 use crate::world::{Running, cache, filled, log_of, random, rows_of};
 use anyhow::{Result, anyhow};
+use bench_report::{Report, percentile, print};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 use strongroom_benches::process::cpu_of;
-use strongroom_benches::report::{Report, percentile, print};
 use strongroom_benches::run::{closed_loop, runtime};
 use tokio::runtime::{Handle, Runtime};
 use types::wire::metadata::Bucket;
@@ -103,7 +103,7 @@ fn calibrate(runtime: &Runtime, load: &Arc<Load>) -> Result<f64> {
         let load = Arc::clone(&asked);
         async move { load.request(number).await.map(|()| 0) }
     });
-    let most = runtime.block_on(most)?.operations();
+    let most = runtime.block_on(most)?.rate();
     let rate = most * BUSY;
     let tried = load.run(runtime, rate, |began| {
         thread::sleep(CALIBRATES.saturating_sub(began.elapsed()));

@@ -13,7 +13,7 @@
 //!
 //! `serve`, `memory` and `bare` print their address, then `ready`, and run until they are killed. DIR contains the
 //! certificate authority. Server and reader are two processes, so that the processor time of each can be measured.
-//! `read` and `direct` print one line: `GB/s 1.234  shards 5678  p50 0.812 ms  p99 2.345 ms`.
+//! `read` and `direct` print their sample as JSON.
 
 mod bare;
 mod node;

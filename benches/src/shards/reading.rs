@@ -2,10 +2,11 @@
 
 use crate::node::{BLOCKS, DISK, key, shard};
 use anyhow::{Result, ensure};
-use std::io::{Write, stdout};
+use bench_report::print;
+use futures::TryFutureExt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use strongroom_benches::run::closed_loop;
 use types::block::{self, FRAMED_BLOCK_BYTES, SEALED_SEGMENT_BYTES};
 use types::wire::ShardStore;
 use types::wire::shard_store::{PutShard, ReadShard};
@@ -79,41 +80,9 @@ async fn run<F: Future<Output = Result<()>> + Send>(
     operation: impl Fn(u64) -> F + Clone + Send + 'static,
 ) -> Result<()> {
     ensure!(at_once > 0 && seconds > 0, "nothing to do");
-    let next = Arc::new(AtomicU64::new(0));
-    let began = Instant::now();
-    let end = began + Duration::from_secs(seconds);
-    let workers: Vec<_> = (0..at_once)
-        .map(|_| {
-            let (operation, next) = (operation.clone(), Arc::clone(&next));
-            tokio::spawn(async move {
-                let mut times = Vec::new();
-                while Instant::now() < end {
-                    let asked = Instant::now();
-                    operation(next.fetch_add(1, Ordering::Relaxed)).await?;
-                    times.push(asked.elapsed());
-                }
-                Ok::<_, anyhow::Error>(times)
-            })
-        })
-        .collect();
-    let mut times = Vec::new();
-    for worker in workers {
-        times.extend(worker.await??);
-    }
-    let seconds = began.elapsed().as_secs_f64();
-    times.sort_unstable();
-    let bytes = times.len() * BLOCKS as usize * FRAMED_BLOCK_BYTES;
-    let milliseconds = |share: usize| {
-        let at = (times.len() * share / 100).min(times.len().saturating_sub(1));
-        times[at].as_secs_f64() * 1e3
-    };
-    writeln!(
-        stdout(),
-        "GB/s {:.3}  shards {}  p50 {:.3} ms  p99 {:.3} ms",
-        bytes as f64 / seconds / 1e9,
-        times.len(),
-        milliseconds(50),
-        milliseconds(99),
-    )?;
+    let shard_bytes = u64::from(BLOCKS) * FRAMED_BLOCK_BYTES as u64;
+    let counted = move |number| operation(number).map_ok(move |()| shard_bytes);
+    let sample = closed_loop(at_once.try_into()?, Duration::from_secs(seconds), counted).await?;
+    print(&serde_json::to_string(&sample)?);
     Ok(())
 }

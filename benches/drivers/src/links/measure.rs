@@ -238,7 +238,7 @@ impl Trial<'_> {
     fn plain_tcp(&mut self, direction: Direction) -> Result<Sample> {
         let links = (self.site.network(), direction);
         if let Some((_, sample)) = self.tcp.iter().find(|(known, _)| *known == links) {
-            return Ok(sample.clone());
+            return Ok(*sample);
         }
         // What the cluster still sends would count as the cost of TCP.
         ensure!(
@@ -267,7 +267,7 @@ impl Trial<'_> {
             sample.bytes = u64::try_from(wire / u128::from(read.wire.unwrap_or(0).max(1)))?;
         }
         self.site.is_idle()?;
-        self.tcp.push((links, sample.clone()));
+        self.tcp.push((links, sample));
         Ok(sample)
     }
 
@@ -339,7 +339,7 @@ impl Trial<'_> {
         let mut samples: [Sample; N] = std::array::from_fn(|user| Sample {
             failed: settling[user].failed + steady[user].failed,
             busy: Some(end.busy_since(&begin)),
-            ..steady[user].clone()
+            ..steady[user]
         });
         let first = &mut samples[0];
         first.wire = Some(end.wire - begin.wire);

@@ -24,7 +24,7 @@ mod window;
 use crate::programs::Given;
 use crate::s3::begins;
 use anyhow::{Context, Result, ensure};
-use bench_report::{Run, goal};
+use bench_report::{Run, goal, print};
 use cases::Case;
 use measure::Bench;
 use std::os::unix::process::CommandExt;
@@ -108,13 +108,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                 run.note(&case.name, party, sample);
             }
         }
-        eprint!("{}", results::rows(&run, case));
+        eprintln!("{}", results::tables_of(&run, std::slice::from_ref(case)));
         run.write(&out)?;
     }
     let picture = out.with_extension("svg");
     fs::write(&picture, results::chart(&run)?).context("writing the chart")?;
-    eprintln!("\n{}", results::tables(&run));
-    eprintln!("{}", goal::table(&results::goals(&run)));
+    eprintln!();
+    print(&results::tables(&run));
+    print(&goal::table(&results::goals(&run)));
     eprintln!(
         "all samples are in {}, the chart in {}",
         out.display(),

@@ -7,31 +7,49 @@ use anyhow::Result;
 use bench_report::chart::{self, Group};
 use bench_report::goal::Bound::{AtLeast, AtMost};
 use bench_report::goal::Goal;
-use bench_report::{Figure, NOTICED, Run, Sample};
+use bench_report::{Figure, NOTICED, Run, Sample, Table, cell};
 
 const STEADY: f64 = 0.95;
-const LINKS: &str = "| | MB/s | plain TCP | share of the links | sent for each byte | failed | cores busy |\n\
-                     |---|---|---|---|---|---|---|\n";
-const USERS: &str =
-    "| | who | MB/s | p50, ms | p99, ms | failed | cores busy |\n|---|---|---|---|---|---|---|\n";
+const LINKS: [&str; 7] = [
+    "",
+    "MB/s",
+    "plain TCP",
+    "share of the links",
+    "sent for each byte",
+    "failed",
+    "cores busy",
+];
+const USERS: [&str; 7] = [
+    "",
+    "who",
+    "MB/s",
+    "p50, ms",
+    "p99, ms",
+    "failed",
+    "cores busy",
+];
 
 /// The table of the links, and that of the users.
 pub(crate) fn tables(run: &Run) -> String {
-    let is_of_links = |case: &Case| matches!(case.load, Load::Streams(..) | Load::SameObject);
-    let (links, users): (Vec<Case>, Vec<Case>) = cases::all().into_iter().partition(is_of_links);
-    let tables = [(LINKS, links), (USERS, users)].map(|(head, cases)| {
-        let rows: String = cases.iter().map(|case| rows(run, case)).collect();
-        (!rows.is_empty()).then(|| format!("{head}{rows}"))
-    });
-    tables.into_iter().flatten().collect::<Vec<_>>().join("\n")
+    tables_of(run, &cases::all())
 }
 
-/// The rows of a case in its table: medians, and the sum of the failures.
-pub(super) fn rows(run: &Run, case: &Case) -> String {
+/// The same with only these cases.
+pub(super) fn tables_of(run: &Run, cases: &[Case]) -> String {
+    let (mut links, mut users) = (Table::new(&LINKS), Table::new(&USERS));
+    for case in cases {
+        match case.load {
+            Load::Streams(..) | Load::SameObject => add_rows(&mut links, run, case),
+            _ => add_rows(&mut users, run, case),
+        }
+    }
+    Table::join(&[links, users])
+}
+
+/// Adds the rows of a case: medians, and the sum of the failures.
+fn add_rows(table: &mut Table, run: &Run, case: &Case) {
     let name = case.name.as_str();
-    let cell = |figure: Option<Figure>, digits: usize| {
-        figure.map_or("–".into(), |figure| format!("{:.digits$}", figure.median))
-    };
+    let cell = |figure: Option<Figure>, digits| cell(figure.map(|it| it.median), digits);
     let speed = |party| {
         cell(
             run.figure(name, party, |sample| Some(sample.throughput() * 1e3)),
@@ -39,7 +57,7 @@ pub(super) fn rows(run: &Run, case: &Case) -> String {
         )
     };
     let parties = [STRONGROOM, ALONE, BESIDE, STORMS[0], STORMS[1], BESIDE_TCP].into_iter();
-    let row = |party| {
+    for party in parties.filter(|party| !run.samples(name, party).is_empty()) {
         let figure = |of: fn(&Sample) -> Option<f64>| run.figure(name, party, of);
         let middle = match case.load {
             Load::Streams(..) => {
@@ -71,16 +89,9 @@ pub(super) fn rows(run: &Run, case: &Case) -> String {
             .map(|sample| sample.failed)
             .sum();
         let busy = cell(figure(|sample| sample.busy), 2);
-        format!(
-            "| {} | {} | {failed} | {busy} |\n",
-            case.title,
-            middle.join(" | ")
-        )
-    };
-    parties
-        .filter(|party| !run.samples(name, party).is_empty())
-        .map(row)
-        .collect()
+        let cells = middle.into_iter().chain([failed.to_string(), busy]);
+        table.row(&case.title, cells);
+    }
 }
 
 /// The goals of the measured cases.

@@ -7,7 +7,7 @@ use crate::servers::{EARLIER, ONE_PROCESS, STRONGROOM};
 use anyhow::Result;
 use bench_report::chart::{self, Group};
 use bench_report::goal::{Bound, Goal};
-use bench_report::{Figure, Run, Sample};
+use bench_report::{Figure, Run, Sample, Table, cell};
 
 const SCHEMES: [(&str, &str); 2] = [
     ("http", "http"),
@@ -16,23 +16,26 @@ const SCHEMES: [(&str, &str); 2] = [
 
 /// A table for each scheme that was measured.
 pub(crate) fn tables(run: &Run) -> String {
-    let table = |(scheme, title)| {
-        let rows: String = measured(run, scheme).map(|case| row(run, case)).collect();
-        (!rows.is_empty()).then(|| {
-            format!(
-                "| {title} | one process | processes | MinIO | ÷ MinIO | processor: one process | processes | MinIO |\n\
-                 |---|---|---|---|---|---|---|---|\n{rows}"
-            )
-        })
-    };
-    SCHEMES
-        .into_iter()
-        .filter_map(table)
-        .collect::<Vec<_>>()
-        .join("\n")
+    let tables = SCHEMES.map(|(scheme, name)| {
+        let mut table = Table::new(&[
+            name,
+            "one process",
+            "processes",
+            "MinIO",
+            "÷ MinIO",
+            "processor: one process",
+            "processes",
+            "MinIO",
+        ]);
+        for case in measured(run, scheme) {
+            table.row(&title(case), cells(run, case));
+        }
+        table
+    });
+    Table::join(&tables)
 }
 
-fn row(run: &Run, case: Case) -> String {
+fn cells(run: &Run, case: Case) -> Vec<String> {
     let (id, servers) = (case.id(), [ONE_PROCESS, STRONGROOM, MINIO]);
     let speeds =
         servers.map(
@@ -47,9 +50,8 @@ fn row(run: &Run, case: Case) -> String {
     let costs = servers.map(|server| {
         cpu(run, case, server).map_or("–".into(), |cpu| format!("{cpu:.2} {unit}"))
     });
-    let times = ratio(run, &id, MINIO).map_or("–".into(), |times| format!("{times:.2}"));
-    let (speeds, costs) = (speeds.join(" | "), costs.join(" | "));
-    format!("| {} | {speeds} | {times} | {costs} |\n", title(case))
+    let times = cell(ratio(run, &id, MINIO), 2);
+    speeds.into_iter().chain([times]).chain(costs).collect()
 }
 
 pub(crate) fn goals(run: &Run) -> Vec<Goal> {

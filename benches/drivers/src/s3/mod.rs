@@ -26,7 +26,7 @@ use crate::servers::{
     seaweedfs,
 };
 use anyhow::{Result, ensure};
-use bench_report::{Run, goal};
+use bench_report::{Run, goal, print};
 use rows::{Case, FULL, IN_SHORT, Kind, SECURE, SHORT};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -120,9 +120,9 @@ pub(crate) fn run(
     let mut goals = goals::all(&bench.run);
     goals.retain(|goal| options.rows.is_empty() || goal.value.is_some());
     eprintln!();
-    eprintln!("{}", table::of(&bench.run)?);
-    eprintln!("{}", headlines::tables(&bench.run));
-    eprintln!("{}", goal::table(&goals));
+    print(&table::of(&bench.run)?);
+    print(&headlines::tables(&bench.run));
+    print(&goal::table(&goals));
     eprintln!("all samples are in {}", out.display());
     Ok(())
 }

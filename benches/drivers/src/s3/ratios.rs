@@ -5,7 +5,7 @@
 
 use crate::servers::{REFERENCE, STRONGROOM};
 use anyhow::{Context, Result};
-use bench_report::{Change, Figure, Run};
+use bench_report::{Change, Figure, Run, print};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,7 +28,7 @@ fn ratios(run: &Run, case: &str) -> Option<Figure> {
 }
 
 /// Prints how a run compares with the kept ratios. With `keep`, replaces these instead.
-pub(crate) fn print(root: &Path, run: &Run, keep: bool) -> Result<()> {
+pub(crate) fn compare(root: &Path, run: &Run, keep: bool) -> Result<()> {
     let path = root.join(KEPT);
     let now = run.cases.keys().filter_map(|case| {
         let figure = ratios(run, case)?;
@@ -50,20 +50,18 @@ pub(crate) fn print(root: &Path, run: &Run, keep: bool) -> Result<()> {
     }
     let text = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
     let kept: Kept = serde_json::from_slice(&text).context("reading the kept ratios")?;
-    eprintln!("\nthroughput ÷ reference, {} profile", run.profile);
+    print(&format!(
+        "\nthroughput ÷ reference, {} profile",
+        run.profile
+    ));
     for (case, figure) in &now {
-        eprintln!("{}", line(case, *figure, kept.ratios.get(case)));
+        print(&line(case, *figure, kept.ratios.get(case)));
     }
     Ok(())
 }
 
 fn line(case: &str, now: Figure, kept: Option<&[f64; 3]>) -> String {
-    let Figure {
-        median,
-        least,
-        most,
-    } = now;
-    let now_text = format!("{case:<24} {median:.3} ({least:.3}–{most:.3})");
+    let now_text = format!("{case:<24} {}", now.text(3));
     let Some([median, least, most]) = kept.copied() else {
         return format!("{now_text}  new");
     };
@@ -77,7 +75,7 @@ fn line(case: &str, now: Figure, kept: Option<&[f64; 3]>) -> String {
         Change::More => "faster beyond noise",
         Change::Less => "SLOWER beyond noise",
     };
-    format!("{now_text}  kept {median:.3} ({least:.3}–{most:.3})  {change}")
+    format!("{now_text}  kept {}  {change}", kept.text(3))
 }
 
 #[cfg(test)]

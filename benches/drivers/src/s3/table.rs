@@ -5,40 +5,31 @@ use crate::disk::{self, DISK};
 use crate::servers::{EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, garage, seaweedfs};
 use anyhow::Result;
 use bench_report::chart::{self, Group};
-use bench_report::{Run, Sample};
+use bench_report::{Run, Sample, Table, cell};
 use std::fmt::Write;
 
 /// All measured cases: medians, lowest and highest values in parentheses, and the server's processor time below.
 pub(crate) fn of(run: &Run) -> Result<String> {
     let servers = servers(run);
-    let mut out = String::from("| GB/s (least–most), CPU s/GB |");
-    for server in &servers {
-        let is_single = [seaweedfs::NAME, garage::NAME].contains(server);
-        write!(
-            out,
-            " {server}{} |",
-            if is_single { ", one process" } else { "" }
-        )?;
-    }
-    writeln!(out, " ÷ reference | ÷ fastest peer |")?;
-    writeln!(out, "|---|{}---|---|", "---|".repeat(servers.len()))?;
+    let mut head = vec!["GB/s (least–most), CPU s/GB".to_owned()];
+    head.extend(servers.iter().map(|server| match *server {
+        seaweedfs::NAME | garage::NAME => format!("{server}, one process"),
+        other => other.to_owned(),
+    }));
+    head.extend(["÷ reference", "÷ fastest peer"].map(String::from));
+    let mut table = Table::new(&head);
     for case in Case::all().filter(|case| run.cases.contains_key(&case.id())) {
         let id = case.id();
-        let how = [case.scheme, case.cache].join(" ");
-        write!(out, "| {}, {} |", case.row.title, how.trim())?;
-        for server in &servers {
-            write!(out, " {} |", cell(run, case, server))?;
-        }
-        for other in [
+        let title = format!("{}, {} {}", case.row.title, case.scheme, case.cache);
+        let cells = servers.iter().map(|server| results(run, case, server));
+        let others = [
             Some(REFERENCE),
             fastest_peer(run, &id).map(|(peer, _)| peer),
-        ] {
-            let ratio = other.and_then(|other| ratio(run, &id, other));
-            let ratio = ratio.map_or("–".into(), |ratio| format!("{ratio:.2}"));
-            write!(out, " {ratio} |")?;
-        }
-        writeln!(out)?;
+        ];
+        let ratios = others.map(|other| cell(other.and_then(|other| ratio(run, &id, other)), 2));
+        table.row(title.trim(), cells.chain(ratios));
     }
+    let mut out = table.to_string();
     for (id, ..) in disk::CASES {
         if let Some(speed) = run.speed(id, DISK) {
             writeln!(out, "\n{id}: {} GB/s", speed.text(2))?;
@@ -122,7 +113,7 @@ pub(crate) fn servers(run: &Run) -> Vec<&str> {
         .collect()
 }
 
-fn cell(run: &Run, case: Case, server: &str) -> String {
+fn results(run: &Run, case: Case, server: &str) -> String {
     let id = case.id();
     let figure = |of: fn(&Sample) -> Option<f64>| run.figure(&id, server, of);
     let Some(speed) = run.speed(&id, server) else {

@@ -9,7 +9,7 @@ use crate::programs::Given;
 use crate::servers::lost::Lost;
 use crate::servers::{Audit, Server, default_cache_mib, minio, seaweedfs};
 use anyhow::{Context, Result, ensure};
-use bench_report::Figure;
+use bench_report::{Figure, Table, cell};
 use rows::{ROWS, Row, Script};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -144,7 +144,6 @@ impl Bench {
 
     /// Compares clients of Strongroom. Rows of one name share a cluster, so no other data is in its read cache.
     fn clients(&self) -> Result<()> {
-        eprintln!("medians, with the least and the most:");
         for rows in ROWS.chunk_by(|one, next| one.name == next.name) {
             if self.wants(rows[0].name) {
                 let mut server = self.start()?;
@@ -190,36 +189,37 @@ impl Bench {
             .into_iter()
             .filter(|(_, data, _)| self.wants(data))
         {
-            eprintln!("{workload}: accelerators with a utilisation of {wanted} and more");
+            let busy = format!("accelerators with a utilisation of {wanted} and more");
+            let mut table = Table::new(&[workload, &busy, "utilisation with one more"]);
+            let count = |server| self.count(server, workload, wanted);
             self.fill(strongroom, &[data])?;
-            self.count(strongroom, &strongroom.name, workload, wanted)?;
+            table.print_row(&strongroom.name, count(strongroom)?);
             let lost = Lost::two(strongroom)?;
-            self.count(strongroom, "without two disks", workload, wanted)?;
+            table.print_row("without two disks", count(strongroom)?);
             lost.back()?;
             for server in others {
                 self.fill(server, &[data])?;
-                self.count(server, &server.name, workload, wanted)?;
+                table.print_row(&server.name, count(server)?);
             }
         }
         Ok(())
     }
 
-    /// Adds accelerators until one of them has to wait too long.
-    fn count(&self, server: &Server, name: &str, workload: &str, wanted: f64) -> Result<()> {
+    /// Adds accelerators until one of them has to wait too long. Returns the cells of a row.
+    fn count(&self, server: &Server, workload: &str, wanted: f64) -> Result<[String; 2]> {
         let seconds = (3 * self.options.seconds).to_string();
         // So that caches are warm, as in a later epoch.
         self.script(server, "accelerators.py", &[workload, "4", &seconds])?;
-        for count in 1.. {
+        let mut count = 1;
+        loop {
             let arguments = [workload, &count.to_string(), &seconds];
             let output = self.script(server, "accelerators.py", &arguments)?;
             let found: Utilisation = serde_json::from_str(&output).context(output)?;
             if found.lowest < wanted {
-                let busy = count - 1;
-                eprintln!("  {name:<18} {busy}   ({count}: {:.2})", found.lowest);
-                break;
+                return Ok([(count - 1).to_string(), format!("{:.2}", found.lowest)]);
             }
+            count += 1;
         }
-        Ok(())
     }
 
     fn wants(&self, data: &str) -> bool {
@@ -275,19 +275,19 @@ fn print(row: &Row, taken: &BTreeMap<&str, Vec<Figures>>) {
     };
     let any = taken.values().flatten().next();
     for unit in any.into_iter().flat_map(Figures::keys) {
-        eprintln!("{}: {unit}", row.name);
+        let mut head = vec![row.name.to_owned(), format!("{unit} (least–most)")];
+        head.extend(row.others.iter().map(|other| format!("÷ {other}")));
+        let mut table = Table::new(&head);
         for client in row.ours.iter().chain(row.others) {
             let Some(own) = figure(client, unit) else {
                 continue;
             };
             let digits = if own.median < 100.0 { 2 } else { 0 };
-            eprint!("  {client:<11} {:<24}", own.text(digits));
-            for other in row.others.iter().filter(|_| row.ours.contains(client)) {
-                if let Some(of_other) = figure(other, unit) {
-                    eprint!("  ÷ {other} {:.2}", own.median / of_other.median);
-                }
-            }
-            eprintln!();
+            let ratios = row.others.iter().map(|other| {
+                let other = figure(other, unit).filter(|_| row.ours.contains(client));
+                cell(other.map(|other| own.median / other.median), 2)
+            });
+            table.print_row(client, [own.text(digits)].into_iter().chain(ratios));
         }
     }
 }
