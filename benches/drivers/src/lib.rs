@@ -116,7 +116,11 @@ pub enum Bench {
 /// Runs a benchmark.
 pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
     match what {
-        Bench::Micro { options } => program("micro", &options),
+        Bench::Micro { options } => command::run(
+            command::cargo("run")
+                .args(["--release", "-p", "strongroom-bench-micro", "--"])
+                .args(options),
+        ),
         Bench::Disk { options } => {
             // `disk` starts it.
             build("shards")?;

@@ -4,8 +4,14 @@ use crate::run::cargo;
 use crate::{features, run};
 use anyhow::Result;
 
-/// What is built and tested. Clippy alone checks the benchmarks here: `cargo xtask bench` builds them, in release mode.
-pub const BUILT: [&str; 3] = ["--workspace", "--exclude", "strongroom-benches"];
+/// What is built and tested. Clippy alone checks the excluded benchmarks: `cargo xtask bench` builds them, in release mode.
+pub const BUILT: [&str; 5] = [
+    "--workspace",
+    "--exclude",
+    "strongroom-benches",
+    "--exclude",
+    "strongroom-bench-micro",
+];
 
 /// The programs that tests start.
 pub const PROGRAMS: [&str; 6] = [
