@@ -24,6 +24,7 @@ mod document;
 mod epochs;
 mod import;
 mod links;
+mod micro;
 mod objects;
 mod programs;
 mod repair;
@@ -48,11 +49,7 @@ pub type GuidedBuild = fn(&Workspace) -> Result<PathBuf>;
 #[derive(Subcommand)]
 pub enum Bench {
     /// Measure encoding, encryption, checksums and decisions over policies on one core
-    Micro {
-        /// Options of `benches`: --json, and which questions, such as `policy`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Micro(micro::Options),
     /// Compare one disk's engine with fio: reads, durable appends, two million shards
     Disk {
         /// Options of `benches/src/disk`: --folder, --rounds, --shards, --json, and which measurements
@@ -116,11 +113,7 @@ pub enum Bench {
 /// Runs a benchmark.
 pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
     match what {
-        Bench::Micro { options } => command::run(
-            command::cargo("run")
-                .args(["--release", "-p", "strongroom-bench-micro", "--"])
-                .args(options),
-        ),
+        Bench::Micro(options) => micro::run(&options),
         Bench::Disk { options } => {
             // `disk` starts it.
             build("shards")?;

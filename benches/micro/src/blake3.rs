@@ -5,28 +5,25 @@
 //! few per cent more than blocks of 64 KiB. All k + m shards are hashed: with 4+2, each byte of data is hashed one and
 //! a half times.
 
-use super::SEGMENTS;
-use crate::measure::{Figure, random, throughput};
+use crate::input::{SEGMENTS, random, segments_of};
+use divan::Bencher;
 use std::hint::black_box;
 use types::block::{SEALED_SEGMENT_BYTES, SEGMENT_BYTES};
 
-pub(crate) fn figures() -> Vec<Figure> {
+#[divan::bench(counter = segments_of(SEALED_SEGMENT_BYTES))]
+fn at_once(bencher: Bencher) {
     let sealed = random(SEGMENTS * SEALED_SEGMENT_BYTES);
-    vec![
-        throughput("a shard at once", Some(9.5), sealed.len(), || {
-            black_box(blake3::hash(black_box(&sealed)));
-        }),
-        by_pieces("a shard block by block", &sealed, SEALED_SEGMENT_BYTES),
-        by_pieces("a shard 64 KiB at a time", &sealed, SEGMENT_BYTES),
-    ]
+    bencher.bench_local(|| blake3::hash(black_box(&sealed)));
 }
 
-fn by_pieces(case: &str, sealed: &[u8], piece: usize) -> Figure {
-    throughput(case, None, sealed.len(), || {
+#[divan::bench(args = [SEGMENT_BYTES, SEALED_SEGMENT_BYTES], counter = segments_of(SEALED_SEGMENT_BYTES))]
+fn in_pieces_of(bencher: Bencher, length: usize) {
+    let sealed = random(SEGMENTS * SEALED_SEGMENT_BYTES);
+    bencher.bench_local(|| {
         let mut hasher = blake3::Hasher::new();
-        for piece in sealed.chunks(piece) {
+        for piece in sealed.chunks(length) {
             hasher.update(black_box(piece));
         }
-        black_box(hasher.finalize());
-    })
+        hasher.finalize()
+    });
 }

@@ -4,12 +4,11 @@
 //! are ruled out by comparing two short texts. In the worst cases, wildcards, variables or conditions have to be
 //! evaluated for each one. A policy has at most 20 KiB, so with 100 statements, none can use all of them at length.
 
-use crate::measure::{Figure, duration};
+use divan::Bencher;
 use policy::{Context, Decision, Policy, PolicyKind, Principal, Request};
 use std::hint::black_box;
 
 const STATEMENTS: usize = 100;
-const LIMIT_MICROSECONDS: f64 = 5.0;
 const KEY: &str = "training/2026/file-000123.parquet";
 
 struct Keys;
@@ -66,29 +65,28 @@ const CASES: [(&str, &str); 8] = [
     ),
 ];
 
-pub(crate) fn figures() -> Vec<Figure> {
-    let figure = |(case, end): (&str, &str)| {
-        let statement = |number: usize| {
-            let part = &KEY[number % 20..][..3 + number / 20];
-            let end = end.replace('#', &number.to_string()).replace('@', part);
-            format!(r#"{{"Effect":"Deny","Principal":"*","Action":"s3:Get*",{end}}}"#)
-        };
-        let statements: Vec<String> = (0..STATEMENTS).map(statement).collect();
-        let statements = statements.join(",");
-        let text = format!(r#"{{"Version":"2012-10-17","Statement":[{statements}]}}"#);
-        let policy = Policy::parse(&text, PolicyKind::Bucket { name: "bucket" });
-        let policy = policy.expect("a valid policy");
-        let resource = format!("arn:aws:s3:::bucket/{KEY}");
-        let request = Request {
-            principal: Principal::Anonymous,
-            action: "s3:GetObject",
-            resource: &resource,
-            context: &Keys,
-        };
-        duration(case, Some(LIMIT_MICROSECONDS), || {
-            let decision = policy.decide(black_box(&request));
-            assert_eq!(decision, Decision::Neither);
-        })
+#[divan::bench(args = CASES.map(|(name, _)| name))]
+fn decide(bencher: Bencher, name: &str) {
+    let (_, end) = CASES.iter().find(|case| case.0 == name).expect("a case");
+    let statement = |number: usize| {
+        let part = &KEY[number % 20..][..3 + number / 20];
+        let end = end.replace('#', &number.to_string()).replace('@', part);
+        format!(r#"{{"Effect":"Deny","Principal":"*","Action":"s3:Get*",{end}}}"#)
     };
-    CASES.into_iter().map(figure).collect()
+    let statements: Vec<String> = (0..STATEMENTS).map(statement).collect();
+    let statements = statements.join(",");
+    let text = format!(r#"{{"Version":"2012-10-17","Statement":[{statements}]}}"#);
+    let policy = Policy::parse(&text, PolicyKind::Bucket { name: "bucket" });
+    let policy = policy.expect("a valid policy");
+    let resource = format!("arn:aws:s3:::bucket/{KEY}");
+    let request = Request {
+        principal: Principal::Anonymous,
+        action: "s3:GetObject",
+        resource: &resource,
+        context: &Keys,
+    };
+    bencher.bench_local(|| {
+        let decision = policy.decide(black_box(&request));
+        assert_eq!(decision, Decision::Neither);
+    });
 }

@@ -5,36 +5,34 @@
 //! so no upload in one stream is faster. Eight streams in the lanes of AVX2 wait for the same chain of steps, at up to
 //! seven cycles each, and so reach four to five times as much together.
 
-use super::plaintext;
-use crate::measure::{Figure, throughput};
+use crate::input::{plaintext, segments_of};
+use divan::Bencher;
 use seal::md5::{Md5, update_together};
 use std::hint::black_box;
+use types::block::SEGMENT_BYTES;
 
-pub(crate) fn figures() -> Vec<Figure> {
+#[divan::bench(counter = segments_of(SEGMENT_BYTES))]
+fn one_stream(bencher: Bencher) {
     let segments = plaintext();
-    let bytes = segments.iter().map(Vec::len).sum();
-    vec![
-        throughput("aws-lc".to_owned(), Some(0.9), bytes, || {
-            let mut md5 = Md5::new();
-            for segment in &segments {
-                md5.update(black_box(segment));
-            }
-            black_box(md5.finalize());
-        }),
-        together(&segments, 4),
-        together(&segments, 8),
-    ]
+    bencher.bench_local(|| {
+        let mut md5 = Md5::new();
+        for segment in &segments {
+            md5.update(black_box(segment));
+        }
+        md5.finalize()
+    });
 }
 
 /// Every stream gets the same bytes.
-fn together(segments: &[Vec<u8>], streams: usize) -> Figure {
-    let bytes = streams * segments.iter().map(Vec::len).sum::<usize>();
-    throughput(format!("{streams} streams"), None, bytes, || {
-        let mut sums: Vec<_> = (0..streams).map(|_| Md5::new()).collect();
+#[divan::bench(args = [4, 8])]
+fn streams(bencher: Bencher, count: usize) {
+    let (segments, bytes) = (plaintext(), segments_of(count * SEGMENT_BYTES));
+    bencher.counter(bytes).bench_local(|| {
+        let mut sums: Vec<_> = (0..count).map(|_| Md5::new()).collect();
         let pieces = || segments.iter().map(|segment| black_box(&segment[..]));
         update_together(sums.iter_mut().map(|sum| (sum, pieces())));
         for sum in sums {
             black_box(sum.finalize());
         }
-    })
+    });
 }
