@@ -1,4 +1,4 @@
-//! Shared code of the benchmarks.
+//! Shared code of the programs `disk`, `shards` and `metadata`.
 //!
 //! ```text
 //! run.rs       runs operations and measures them
