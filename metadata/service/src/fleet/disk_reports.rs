@@ -18,6 +18,7 @@ use types::id::{DiskId, GroupId};
 use types::placement::{Disk, Group, SlotMove};
 use types::wire::admin::SlotMoveBlocker;
 use types::wire::upkeep::MoveTask;
+use types::wording::plural;
 
 /// A disk that has been silent for this long gets no new slots.
 const HEARD_WITHIN: Duration = Duration::from_secs(30);
@@ -219,7 +220,10 @@ impl DiskReports {
                         .to_owned()
                 }
             };
-            let why = format!("{slots} slots wait: {why}");
+            let why = format!(
+                "{}: {why}",
+                plural(slots as u64, "slot waits", "slots wait")
+            );
             SlotMoveBlocker { disk, why }
         });
         let silent = silent.iter().filter(|_| wanted.balance);
