@@ -1,7 +1,7 @@
 //! MD5 for ETags, from AWS-LC, where it is written in assembly.
 //!
 //! It protects nothing. Its steps depend on one another, so it limits the speed of an upload. The `md-5` crate reaches
-//! four fifths of this speed (`cargo xtask bench micro md5`, `docs/design/data-path.md#md5`).
+//! four fifths of this speed (`docs/design/data-path.md#md5`).
 
 #![allow(
     unsafe_code,

@@ -1,5 +1,5 @@
 //! Gives a bucket another label. Everybody goes by it at once; what is stored is sealed again in the background
-//! (`leader/key_rotation.rs`).
+//! (`keys/rotation.rs`).
 
 use super::Keys;
 use crate::limits::bounded_label;

@@ -194,7 +194,11 @@ fn due_buckets(store: &Store) -> Result<Vec<BucketId>, StoreError> {
         let (bucket, row) = row?;
         due.extend(urgency(store, bucket, &row)?.map(|urgency| (urgency, bucket)));
     }
-    Ok(due.into_iter().take(MAX_STEPS).map(|(_, bucket)| bucket).collect())
+    Ok(due
+        .into_iter()
+        .take(MAX_STEPS)
+        .map(|(_, bucket)| bucket)
+        .collect())
 }
 
 /// `None`: no command is due.

@@ -1,4 +1,4 @@
-//! Destroys what was deleted: the part that needs more than rows. `leader/destruction.rs` has all steps.
+//! Destroys what was deleted: the part that needs more than rows. `destruction/steps.rs` has all steps.
 //!
 //! Every metadata server erases the earlier ring keys from its key file and its memory, and writes its rows into new
 //! files, since the old ones still have deleted names. So do its snapshot and its log, which it merges and purges. The
