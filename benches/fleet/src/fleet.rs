@@ -45,7 +45,7 @@ impl Fleet {
         let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
         let log = MemoryLog(Machine::raised(), Outage::default());
         let server = MetadataServer::start(log, keys, config);
-        server.start_events();
+        server.health.start_events();
         // The service's rounds are at whole seconds, and the calls between them.
         tokio::time::sleep(Duration::from_millis(500)).await;
         let service = RemoteServices(Wire::new(server));
@@ -60,7 +60,13 @@ impl Fleet {
         for _ in 0..size.servers {
             fleet.add_server().await?;
         }
-        fleet.service.0.service.create_groups(profile()).await?;
+        fleet
+            .service
+            .0
+            .service
+            .fleet
+            .create_groups(profile())
+            .await?;
         fleet.run_until(1).await?;
         fleet.fill().await?;
         fleet.settle().await?;
@@ -81,8 +87,11 @@ impl Fleet {
     /// Returns the server's disks.
     pub(crate) async fn add_server(&mut self) -> Result<Vec<DiskId>> {
         let (at, service) = (self.hardware.servers.len(), &self.service.0.service);
-        let (node, rack) = (service.admit_node().await?, at % self.size.racks);
-        service.set_rack(node, Some(format!("r{rack}"))).await?;
+        let (node, rack) = (service.fleet.admit_node().await?, at % self.size.racks);
+        service
+            .fleet
+            .set_rack(node, Some(format!("r{rack}")))
+            .await?;
         self.hardware.servers.push(Server {
             node,
             rack,

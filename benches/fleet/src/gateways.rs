@@ -55,7 +55,7 @@ impl Gateways {
     pub(crate) async fn start(service: &Service, count: usize) -> Result<Self> {
         let mut all = Vec::new();
         for _ in 0..count {
-            let node = service.0.service.admit_node().await?;
+            let node = service.0.service.fleet.admit_node().await?;
             all.push(Gateway {
                 node,
                 session: service.open_session(node).await?.id,

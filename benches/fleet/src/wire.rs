@@ -39,7 +39,7 @@ impl Wire {
     }
 
     pub(crate) fn log(&self) -> &MemoryLog {
-        self.service.log_as().expect("its log is in memory")
+        self.service.core.log_as().expect("its log is in memory")
     }
 
     /// The next call only reads, and so many callers make it at the same moment. It is made once and counted for each.

@@ -169,7 +169,7 @@ impl Years {
             let waited = fleet.clock.now - died_at;
             outcome.longest_healing = outcome.longest_healing.max(waited);
             if waited >= HEALS_WITHIN && self.plan.healing == Healing::On {
-                let away = fleet.service.0.service.healing_status().await?.away;
+                let away = fleet.service.0.service.health.healing_status().await?.away;
                 let away = away.iter().filter(|it| it.slots > 0);
                 let stalls = away.map(|it| format!("{}: {}", it.disk, it.state));
                 outcome.stalls.extend(stalls);

@@ -139,13 +139,16 @@ impl Running {
         let server = &self.server;
         let (wall, command) = (WallTime(0), metadata::Command::Raise(RaiseLevel { level }));
         self.node.propose(Proposal { wall, command }).await?;
-        server.begin_usage().await?;
-        let node = server.admit_node().await?;
+        server.reclaimer.begin_usage().await?;
+        let node = server.fleet.admit_node().await?;
         for _ in 0..6 {
-            let (id, class) = (server.reserve_disk_id().await?, DiskClass::Flash);
-            server.admit_disk(AdmittedDisk { id, node, class }).await?;
+            let (id, class) = (server.fleet.reserve_disk_id().await?, DiskClass::Flash);
+            server
+                .fleet
+                .admit_disk(AdmittedDisk { id, node, class })
+                .await?;
         }
-        server.create_groups(profile()).await?;
+        server.fleet.create_groups(profile()).await?;
         let session = server.open_session(GATEWAY).await?.id;
         let request = RequestId {
             session,
