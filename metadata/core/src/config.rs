@@ -1,6 +1,5 @@
 //! What a server's file says.
 
-use metadata_raft::replicated_log::ReplicatedLog;
 use std::time::Duration;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::profile::Profile;

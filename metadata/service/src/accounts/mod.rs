@@ -2,7 +2,7 @@
 
 mod policies;
 mod roles;
-pub(crate) mod temporary_keys;
+mod temporary_keys;
 mod users;
 
 use jobs::Schedule;

@@ -162,7 +162,7 @@ impl Accounts {
         policies.into_iter().map(open).collect()
     }
 
-    pub(crate) fn open_policy(&self, policy: &AppliedPolicy) -> Result<String, MetadataError> {
+    pub(super) fn open_policy(&self, policy: &AppliedPolicy) -> Result<String, MetadataError> {
         self.open_sealed(&policy.holder_id, &policy.name, &policy.row.sealed)
     }
 

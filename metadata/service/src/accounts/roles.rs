@@ -20,7 +20,7 @@ const SESSION_LIMITS: std::ops::RangeInclusive<u32> = 3600..=MAX_ROLE_SESSION_SE
 
 impl Accounts {
     /// Creates, changes or removes a role.
-    pub(crate) async fn change_role(&self, change: PolicyChange) -> Result<(), MetadataError> {
+    pub(super) async fn change_role(&self, change: PolicyChange) -> Result<(), MetadataError> {
         let command = match change {
             PolicyChange::AddRole {
                 name,

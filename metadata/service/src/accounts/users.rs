@@ -324,7 +324,7 @@ fn well_formed(id: &str, secret: &AccessKeySecret) -> Result<(), MetadataError> 
 }
 
 /// 256 random bits in hex, as S3's canonical user ids.
-pub(crate) fn random_user_id() -> String {
+pub(super) fn random_user_id() -> String {
     hex::encode(random::<32>())
 }
 
@@ -370,7 +370,7 @@ fn key_and_user(store: &Store, id: &String) -> Result<Option<SealedCredential>, 
     Ok(Some((key, row.user, secret, policies)))
 }
 
-pub(crate) fn owned_by(store: &Store, owner: &str) -> Result<Vec<BucketId>, StoreError> {
+pub(super) fn owned_by(store: &Store, owner: &str) -> Result<Vec<BucketId>, StoreError> {
     let mut owned = Vec::new();
     for row in BUCKETS.scan(store, &[]) {
         let bucket = row?.1.bucket;

@@ -77,7 +77,7 @@ impl Destructions {
         Ok(true)
     }
 
-    pub(crate) async fn propose_erasure(&self, step: EraseStep) -> Result<(), MetadataError> {
+    pub(super) async fn propose_erasure(&self, step: EraseStep) -> Result<(), MetadataError> {
         self.transfers
             .propose_transfer(TransferCommand::Erase(step))
             .await

@@ -135,7 +135,7 @@ impl Destructions {
 
 /// Removes the dead records of copies, one stretch in each step.
 #[derive(Default)]
-pub(crate) struct CopyRecords {
+pub(super) struct CopyRecords {
     next: Bytes,
 }
 

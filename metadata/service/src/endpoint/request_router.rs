@@ -148,7 +148,7 @@ impl RequestRouter {
     }
 
     /// Answers a gateway or a storage server in this process, as if it had called over the network.
-    pub(crate) async fn answer_local(
+    pub(super) async fn answer_local(
         &self,
         holder: &Arc<PeerCertificate>,
         path: &str,

@@ -180,7 +180,7 @@ impl Fleet {
     }
 
     /// Adds groups while gateways are writing. Commits learn of a group before any gateway can, or they would be refused.
-    pub(crate) async fn add_groups(&self, new: NewGroups) -> Result<(), MetadataError> {
+    pub(super) async fn add_groups(&self, new: NewGroups) -> Result<(), MetadataError> {
         for part in new.groups.chunks(groups_per_command(new.profile)) {
             let groups = self.number_groups(new.profile, part).await?;
             self.announce(groups.iter().map(summary).collect()).await?;

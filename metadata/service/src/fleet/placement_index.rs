@@ -104,7 +104,7 @@ impl PlacementIndex {
         self.incoming.range(all).map(|(_, id)| &self.groups[id])
     }
 
-    pub(crate) fn disks_with_slots(&self) -> impl Iterator<Item = DiskId> {
+    pub(super) fn disks_with_slots(&self) -> impl Iterator<Item = DiskId> {
         self.slots.keys().copied()
     }
 

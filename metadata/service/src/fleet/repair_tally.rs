@@ -121,7 +121,7 @@ impl RepairTally {
     }
 }
 
-pub(crate) fn slot_bit(slot: Slot) -> SlotSet {
+pub(super) fn slot_bit(slot: Slot) -> SlotSet {
     1_u32.checked_shl(u32::from(slot.0)).unwrap_or(0)
 }
 

@@ -104,7 +104,7 @@ impl Fleet {
 
     /// Refuses while deletions are held. By the rows of a backup a disk may have no slots, and still hold data that is
     /// needed.
-    pub(crate) async fn refuse_while_held(&self) -> Result<(), MetadataError> {
+    pub(super) async fn refuse_while_held(&self) -> Result<(), MetadataError> {
         match self
             .core
             .read(|store| DELETION_HOLD.contains(store, &()))

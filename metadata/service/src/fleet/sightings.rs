@@ -59,7 +59,7 @@ pub(crate) struct Sighting {
 }
 
 impl Fleet {
-    pub(crate) fn note_sightings(&self, notes: &[DiskCapacityReport]) {
+    pub(super) fn note_sightings(&self, notes: &[DiskCapacityReport]) {
         let placement = self.known_placement();
         let mut sightings = self.sightings.lock();
         for note in notes {

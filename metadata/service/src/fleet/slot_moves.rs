@@ -49,7 +49,7 @@ const RESIZE_FRACTION: u64 = 8;
 
 /// Carries out the moves while this server leads.
 #[derive(Default)]
-pub(crate) struct SlotMoves {
+pub(super) struct SlotMoves {
     last_round: Option<(Instant, u64)>,
 }
 
@@ -328,7 +328,7 @@ impl Fleet {
 }
 
 /// The epoch with which the namespace has closed a slot since the group reached its own epoch, if it has.
-pub(crate) fn closing_epoch(
+pub(super) fn closing_epoch(
     group: &Group,
     slot: Slot,
     seen: Option<&GroupEpochRow>,
@@ -450,7 +450,7 @@ impl Fleet {
         })
     }
 
-    pub(crate) async fn require_slot_moves(&self) -> Result<(), MetadataError> {
+    pub(super) async fn require_slot_moves(&self) -> Result<(), MetadataError> {
         // A server of an earlier build could no longer read the log.
         match self.core.read(feature_level::of_cluster).await? < feature_level::SLOT_MOVES {
             true => Err(Refusal::LevelTooLow.into()),

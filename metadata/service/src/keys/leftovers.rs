@@ -60,7 +60,7 @@ impl Keys {
 
 /// Destroys the keys that requests have left.
 #[derive(Default)]
-pub(crate) struct LeftoverKeys;
+pub(super) struct LeftoverKeys;
 
 impl Job<Keys> for LeftoverKeys {
     async fn step(&mut self, keys: &Arc<Keys>, turn: &Turn) -> Result<Outcome, Failure> {

@@ -48,7 +48,7 @@ const WORN_AT_ONCE: usize = 16;
 
 /// What a leader remembers between rounds.
 #[derive(Default)]
-pub(crate) struct KeyRotation {
+pub(super) struct KeyRotation {
     /// Whether no key is worn out, and none can become so.
     none_worn: bool,
     looked: Option<Instant>,
@@ -175,7 +175,7 @@ impl Keys {
     }
 
     /// Installs the next unused version, and returns it.
-    pub(crate) async fn install_next(&self, bucket: BucketId) -> Result<u32, MetadataError> {
+    pub(super) async fn install_next(&self, bucket: BucketId) -> Result<u32, MetadataError> {
         let last = self.core.read(move |store| versions(store, bucket)).await?;
         let version = last.last().copied().unwrap_or(0) + 1;
         self.core.note_level().await?;

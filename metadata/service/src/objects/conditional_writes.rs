@@ -47,7 +47,7 @@ type FoundRows<T> = Result<Result<T, MetadataError>, StoreError>;
 
 impl Objects {
     /// Proposes a command once the condition holds, and again if the head moves meanwhile.
-    pub(crate) async fn propose_if(
+    pub(super) async fn propose_if(
         &self,
         target: WriteTarget,
         condition: &WriteCondition,
@@ -108,7 +108,7 @@ impl Objects {
 
     /// Proposes a command that was made for an object of the target's key. `None`: the current one. If another object
     /// has this name by then, makes the command again.
-    pub(crate) async fn propose_for_version<F>(
+    pub(super) async fn propose_for_version<F>(
         &self,
         target: WriteTarget,
         version: Option<ObjectVersion>,
@@ -141,7 +141,7 @@ impl Objects {
 }
 
 /// The version that a command has changed. `None`: the bucket is unversioned.
-pub(crate) fn changed_version(reply: &Reply) -> Result<Option<ObjectVersion>, MetadataError> {
+pub(super) fn changed_version(reply: &Reply) -> Result<Option<ObjectVersion>, MetadataError> {
     match reply {
         Reply::Version(version) => Ok(Some(*version)),
         Reply::Done => Ok(None),

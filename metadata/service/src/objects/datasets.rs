@@ -65,7 +65,7 @@ impl Objects {
     }
 
     /// A page of a bucket, or of a data set version. Returns the bucket that stores the objects as well.
-    pub(crate) async fn object_page(
+    pub(super) async fn object_page(
         &self,
         request: ListObjects,
     ) -> Result<(BucketId, ObjectPage), MetadataError> {

@@ -13,7 +13,7 @@ impl Objects {
     ///
     /// Also refuses a named key whose label the bucket no longer covers. Gateways still get that key, for the objects
     /// from before the bucket was lowered.
-    pub(crate) async fn check_encryption(
+    pub(super) async fn check_encryption(
         &self,
         bucket: BucketId,
         attributes: &Attributes,

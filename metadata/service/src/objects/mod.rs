@@ -10,7 +10,7 @@ mod digests;
 mod encryption;
 mod fence;
 mod guards;
-pub(crate) mod object_lock;
+mod object_lock;
 pub(crate) mod read;
 mod release;
 mod settings;

@@ -194,7 +194,7 @@ impl Objects {
     }
 
     /// Proposes a command. If a retention that has just ended still forbids it, waits for cluster time.
-    pub(crate) async fn propose_after_retention(
+    pub(super) async fn propose_after_retention(
         &self,
         command: impl Fn() -> NamespaceCommand,
     ) -> Result<Reply, MetadataError> {

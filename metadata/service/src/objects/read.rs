@@ -78,7 +78,7 @@ impl Objects {
     }
 
     /// Opens the result of a lookup.
-    pub(crate) async fn located(
+    pub(super) async fn located(
         &self,
         request: &Lookup,
         found: FoundObject,
@@ -271,12 +271,12 @@ pub(crate) struct ListedAttributes {
 }
 
 /// What a listing says about checksums.
-pub(crate) fn stored_with(checksums: &[Checksum]) -> Vec<(ChecksumAlgorithm, ChecksumKind)> {
+pub(super) fn stored_with(checksums: &[Checksum]) -> Vec<(ChecksumAlgorithm, ChecksumKind)> {
     let kind = |sum: &Checksum| (sum.algorithm, sum.kind);
     checksums.iter().map(kind).collect()
 }
 
-pub(crate) fn sealed_under(head: &HeadRow) -> Result<u32, MetadataError> {
+pub(super) fn sealed_under(head: &HeadRow) -> Result<u32, MetadataError> {
     row::kek_version(&head.attributes).map_err(|_| MetadataError::RowDamaged)
 }
 

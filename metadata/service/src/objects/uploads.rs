@@ -259,7 +259,7 @@ fn lay_out_chosen(
 }
 
 /// Refuses a part that no gateway would send.
-pub(crate) fn bounded_part(
+pub(super) fn bounded_part(
     number: u32,
     etag: &str,
     checksums: &[Checksum],

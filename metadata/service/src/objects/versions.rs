@@ -95,7 +95,7 @@ impl Objects {
         self.propose_deletion(delete, &request.condition).await
     }
 
-    pub(crate) async fn propose_deletion(
+    pub(super) async fn propose_deletion(
         &self,
         delete: DeleteVersion,
         condition: &WriteCondition,

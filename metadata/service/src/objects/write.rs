@@ -155,7 +155,7 @@ impl Objects {
     }
 
     /// `locked`: with an object lock.
-    pub(crate) async fn create_bucket_with(
+    pub(super) async fn create_bucket_with(
         &self,
         request: CreateBucket,
         locked: bool,
@@ -360,7 +360,7 @@ impl Objects {
     }
 
     /// The data key in a wrap that the gateway has returned with the data.
-    pub(crate) async fn unwrap_issued_key(
+    pub(super) async fn unwrap_issued_key(
         &self,
         row: &BucketRow,
         wrapped: &[u8],
@@ -398,7 +398,7 @@ impl Objects {
     }
 
     /// Refuses checksums that earlier builds cannot read, while the feature level allows such builds.
-    pub(crate) async fn require_checksum_level(
+    pub(super) async fn require_checksum_level(
         &self,
         mut checksums: impl Iterator<Item = ChecksumAlgorithm>,
     ) -> Result<(), MetadataError> {
@@ -410,11 +410,11 @@ impl Objects {
 }
 
 /// The algorithms of these checksums.
-pub(crate) fn algorithms(checksums: &[Checksum]) -> impl Iterator<Item = ChecksumAlgorithm> {
+pub(super) fn algorithms(checksums: &[Checksum]) -> impl Iterator<Item = ChecksumAlgorithm> {
     checksums.iter().map(|checksum| checksum.algorithm)
 }
 
-pub(crate) fn committed_place(place: WrittenLocation) -> CommittedLocation {
+pub(super) fn committed_place(place: WrittenLocation) -> CommittedLocation {
     match place {
         WrittenLocation::Inline { sealed } => CommittedLocation::Inline { sealed },
         WrittenLocation::Runs { profile, runs } => CommittedLocation::Runs { profile, runs },

@@ -55,7 +55,7 @@ impl Reclaimer {
 }
 
 #[derive(Default)]
-pub(crate) struct Sweep;
+pub(super) struct Sweep;
 
 impl Job<Reclaimer> for Sweep {
     async fn step(&mut self, reclaimer: &Arc<Reclaimer>, turn: &Turn) -> Result<Outcome, Failure> {

@@ -44,7 +44,7 @@ pub(super) struct Retention {
 }
 
 #[derive(Default)]
-pub(crate) struct RetiredShards {
+pub(super) struct RetiredShards {
     /// That of a walk which goes on in the next step.
     census: Option<Census>,
 }

@@ -34,7 +34,7 @@ const MAX_STEPS: usize = 8;
 
 /// Where the next look at the queue and at the failures begins.
 #[derive(Default)]
-pub(crate) struct RecodingQueue {
+pub(super) struct RecodingQueue {
     queue: u64,
     failures: u64,
 }

@@ -229,7 +229,7 @@ impl Registrar {
         self.server.core.propose(command).await
     }
 
-    pub(crate) fn require_config(&self) -> Result<&Arc<RegistrarConfig>, MetadataError> {
+    fn require_config(&self) -> Result<&Arc<RegistrarConfig>, MetadataError> {
         self.config.as_ref().ok_or_else(|| {
             let text = "the cluster's authority is not kept by its metadata servers";
             MetadataError::MembersUnchanged(text.to_owned())

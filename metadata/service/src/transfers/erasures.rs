@@ -121,7 +121,7 @@ impl Transfers {
     }
 
     /// The oldest first.
-    pub(crate) async fn erased_records(&self) -> Result<Vec<NamedRecord>, MetadataError> {
+    pub(super) async fn erased_records(&self) -> Result<Vec<NamedRecord>, MetadataError> {
         let all = self.core.read(|store| {
             DESTRUCTIONS
                 .entries(store, &[])

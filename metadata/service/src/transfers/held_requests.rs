@@ -65,7 +65,7 @@ impl Transfers {
     }
 
     /// `None`: it has no note yet, or no longer.
-    pub(crate) async fn held_record(
+    pub(super) async fn held_record(
         &self,
         of: &ApprovedVersion,
     ) -> Result<Option<RecordIdentity>, MetadataError> {
@@ -133,7 +133,7 @@ fn unheld(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
 }
 
 /// Those of the records whose erasure has not ended.
-pub(crate) fn approved_versions(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
+pub(super) fn approved_versions(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
     let mut all = Vec::new();
     let Some((number, row)) = open_destruction(store)? else {
         return Ok(all);

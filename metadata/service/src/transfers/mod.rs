@@ -16,7 +16,7 @@
 mod choice;
 mod erasures;
 mod exports;
-pub(crate) mod held_requests;
+mod held_requests;
 mod imports;
 mod incoming_requests;
 mod key_histories;

@@ -175,7 +175,7 @@ impl Transfers {
         self.remove_site_secret(&name).await
     }
 
-    pub(crate) async fn outstanding_erasures(
+    pub(super) async fn outstanding_erasures(
         &self,
     ) -> Result<Vec<OutstandingErasure>, MetadataError> {
         let all = self.outgoing_requests(None).await?;

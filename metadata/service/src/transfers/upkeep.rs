@@ -16,7 +16,7 @@ use std::sync::Arc;
 use types::id::BucketId;
 
 #[derive(Default)]
-pub(crate) struct TransferUpkeep;
+pub(super) struct TransferUpkeep;
 
 impl Job<Transfers> for TransferUpkeep {
     async fn step(&mut self, transfers: &Arc<Transfers>, _: &Turn) -> Result<Outcome, Failure> {

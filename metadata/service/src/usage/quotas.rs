@@ -76,7 +76,7 @@ impl Usage {
     }
 
     /// A tenant exists if it has users, buckets or a quota. These are in both halves, so no command can check it.
-    pub(crate) async fn require_tenant(&self, tenant: TenantId) -> Result<(), MetadataError> {
+    pub(super) async fn require_tenant(&self, tenant: TenantId) -> Result<(), MetadataError> {
         let known = self.core.read(tenant_usages).await?;
         match known.iter().any(|known| known.tenant == tenant) {
             true => Ok(()),
