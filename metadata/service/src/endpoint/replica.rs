@@ -1,9 +1,9 @@
 //! A metadata server: its log, the service on top of it, and the socket for both.
 
 use super::request_router::{ADMITTED_ROLES, RequestRouter};
-use crate::MetadataServer;
 use crate::recovery::config::RegistrarConfig;
 use crate::registrar::Registrar;
+use crate::server::MetadataServer;
 use ca::{Credentials, PeerCertificate};
 use disk::DiskIo;
 use metadata_audit::CallAudit;

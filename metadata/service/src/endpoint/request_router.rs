@@ -23,9 +23,9 @@
 use super::label_scoped::LabelScoped;
 use super::node_scoped::NodeScoped;
 use super::permissions::is_allowed;
-use crate::MetadataServer;
 use crate::recovery::config::RegistrarConfig;
 use crate::registrar::{CallerEnrolment, CallingOperator, Registrar};
+use crate::server::MetadataServer;
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
 use futures::future::BoxFuture;

@@ -3,6 +3,7 @@
 //! | file | job |
 //! | --- | --- |
 //! | `requests.rs` | begins and stops recodings |
+//! | `class_changes.rs` | gives buckets another class of disks, and stages data set versions |
 //! | `rounds.rs` | drives the walks, prunes the queue, and looks what the disks can take |
 //! | `tasks.rs` | hands blobs to gateways, and takes their results |
 //! | `retention.rs` | releases the old locations that no backup names |

@@ -1,7 +1,7 @@
 //! What operators ask about servers, disks, groups and the cluster as a whole.
 
 use super::{Registrar, certificates};
-use crate::BootstrapError;
+use crate::fleet::bootstrap::BootstrapError;
 use metadata_core::rows::read_servers;
 use metadata_raft::MembershipError;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};

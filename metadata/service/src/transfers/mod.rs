@@ -11,6 +11,7 @@
 //! | `outgoing_requests.rs`, `incoming_requests.rs` | keep those requests |
 //! | `held_requests.rs` | remembers what to ask for while an erasure waits |
 //! | `erasures.rs` | the requests of sites below feature level 9 |
+//! | `key_histories.rs` | what a bucket remembers about keys, for imports and transfers |
 //! | `upkeep.rs` | the leader's rounds |
 
 mod choice;
