@@ -12,7 +12,7 @@
 //! operator.
 //!
 //! Object data does not change. A bucket's key only seals data keys and values in rows. Several buckets are walked at
-//! once (`reseal_walk.rs`). While deletions are held after a restore, no key is destroyed.
+//! once (`walker.rs`). While deletions are held after a restore, no key is destroyed.
 
 use super::Keys;
 use super::reseal_walk::{ResealWalk, resealing_walks};
