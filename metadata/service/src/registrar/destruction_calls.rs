@@ -213,8 +213,12 @@ impl CallingOperator {
             Ok((row, metadata_nodes(store, true)?))
         };
         let (row, removed_servers) = self.server().read(read).await?;
-        let done = row.and_then(|row| Some((row.begun?.0, row.ended?, row)));
-        let Some((begun, ended, row)) = done else {
+        let Some(row) = row else {
+            let text =
+                format!("there is no destruction {number}; strongroom destroy status lists them");
+            return Err(MetadataError::MembersUnchanged(text));
+        };
+        let (Some((begun, _)), Some(ended)) = (row.begun, row.ended) else {
             let text = "there is a receipt once the destruction is done".to_owned();
             return Err(MetadataError::MembersUnchanged(text));
         };

@@ -147,6 +147,12 @@ async fn join(options: Options) -> Result<()> {
     let (role, node) = (identity.role, enrolled.node);
     write_line(&format!("joined   {role} {}", node.get()))?;
     write_line(&format!("name     {node}"))?;
+    if enrolled.role == ServerRole::Storage {
+        write_line(&format!(
+            "first    strongroom {role} --config {} --admit-disks, if its disks are empty",
+            config.display()
+        ))?;
+    }
     write_line(&format!(
         "run      strongroom {role} --config {}",
         config.display()
