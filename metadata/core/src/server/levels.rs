@@ -1,7 +1,6 @@
 //! The feature level: which commands every server can read.
 
 use super::Core;
-use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::{Command, RaiseLevel};
 use metadata_state::feature_level;
 use types::wire::metadata::MetadataError;

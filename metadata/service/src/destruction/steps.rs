@@ -21,7 +21,6 @@ use jobs::{Failure, Job, Outcome, Turn};
 use metadata_core::DELETIONS_HELD;
 use metadata_core::peer_calls::RingErasure;
 use metadata_core::rows::versions;
-use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::{
     ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep,
 };
