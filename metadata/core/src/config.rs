@@ -4,7 +4,7 @@ use std::time::Duration;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::profile::Profile;
 
-/// What a server's file says. Settings of the cluster may replace it: the service goes by [`KnownSettings`].
+/// What a server's file says. Settings of the cluster may replace it: the service goes by `KnownSettings`.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// The profile of buckets that name none.
