@@ -8,6 +8,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import time
 from collections.abc import Callable
@@ -71,6 +72,23 @@ def shell(*words: str | Path) -> None:
 def mount(folder: Path, mib: int) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     shell("mount", "-t", "tmpfs", "-o", f"size={mib}m,mode=700", "life", folder)
+
+
+def leave_free(volume: Path, free: int) -> None:
+    """Shrinks a volume until only that many bytes are free."""
+
+    def shrink() -> bool:
+        size = shutil.disk_usage(volume).used + free
+        words = ["mount", "-o", f"remount,size={size}", str(volume)]
+        return subprocess.run(words, check=False).returncode == 0
+
+    # The kernel refuses a size below what is used, and a server may write after the measurement.
+    if not until(shrink, 10, pause=0.05):
+        raise OSError(f"{volume} cannot be shrunk")
+
+
+def restore_size(volume: Path) -> None:
+    shell("mount", "-o", f"remount,size={VOLUME_MIB}m", volume)
 
 
 class Site:

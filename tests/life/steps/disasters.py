@@ -3,14 +3,13 @@
 import re
 import shutil
 import time
-from collections.abc import Callable, Iterator
-from pathlib import Path
+from collections.abc import Iterator
 
 from ..contents import SIZES
 from ..findings import Promise
 from ..ground import PROBES
 from ..life import Life
-from ..site import DISKS, MACHINES, PATIENCE, VOLUME_MIB, Site, shell, until
+from ..site import DISKS, MACHINES, PATIENCE, Site, leave_free, restore_size, shell, until
 from .backups import is_at_rest, keys_and, recovery_key, rehearse, reopen, restorable
 from .faults import empty
 from .table import Refused, each, step
@@ -96,19 +95,17 @@ def delete_while_full(life: Life, name: str) -> None:
     if not client.call("put_object", PATIENCE, Body=bytes(SIZES["large"]), **at).ok:
         raise Refused
 
-    def resize(size: Callable[[Path], int]) -> None:
-        for folder in (site.folder / disk for disk in DISKS):
-            shell("mount", "-o", f"remount,size={size(folder)}", folder)
-
     def dead_blobs() -> int | None:
         return (site.status().get("health") or {}).get("waiting")
 
-    resize(lambda folder: shutil.disk_usage(folder).used + 4096)
+    for disk in DISKS:
+        leave_free(site.folder / disk, 4096)
     client.call("delete_object", PATIENCE, **at)
     until(dead_blobs, 10)
     if not until(lambda: dead_blobs() == 0):
         life.report(Promise.ENDS, "a full site can delete", site.ask("status").text)
-    resize(lambda _: VOLUME_MIB << 20)
+    for disk in DISKS:
+        restore_size(site.folder / disk)
     until(lambda: life.probe(name, 0).ok)
     life.halls[name].is_recovering = True
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from ..findings import Promise
 from ..life import Life
 from ..model import Trouble
-from ..site import DISKS, PATIENCE, VOLUME_MIB, Answer, mount, shell, until
+from ..site import DISKS, PATIENCE, Answer, leave_free, mount, restore_size, shell, until
 from .table import each, step
 
 # `status` notices a silent server after 20 seconds.
@@ -330,21 +330,17 @@ def fill(life: Life, name: str, volume: str) -> None:
     sort = "metadata" if "metadata" in volume else "storage"
     effect = "outage" if folders == metadata else "full" if folders == DISKS else ""
 
-    def resize(mib: int | None) -> None:
-        for folder in folders:
-            used = shutil.disk_usage(site.folder / folder).used
-            size = f"{mib}m" if mib else used + (3 << 20 if sort == "metadata" else 1 << 16)
-            shell("mount", "-o", f"remount,size={size}", site.folder / folder)
-
     def free() -> None:
-        resize(VOLUME_MIB)
+        for folder in folders:
+            restore_size(site.folder / folder)
         # A server that could not write may have ended, and systemd starts it again.
         site.service("start", *(it for it in folders if it in site.servers))
         if effect == "full":
             until(lambda: life.probe(name, 0).ok)
 
     break_(life, name, f"{volume} is full", sort, free, effect)
-    resize(None)
+    for folder in folders:
+        leave_free(site.folder / folder, 3 << 20 if sort == "metadata" else 1 << 16)
     must_tolerate(life, name)
 
 
