@@ -7,6 +7,8 @@
 //!                         `-- fails: loses its cursor, and the others go on
 //! ```
 //!
+//! Walks that wait for the same thing take turns: an offer queues first the walk that has not read a page for the longest.
+//!
 //! A walker remembers nothing that a new leader needs: each kind of walk stores its own position.
 
 use futures::future::join_all;
@@ -65,7 +67,26 @@ pub(crate) struct Walker<C> {
     walked: Vec<BucketId>,
     queued: VecDeque<BucketId>,
     cursors: BTreeMap<BucketId, C>,
-    failures: BTreeMap<BucketId, MetadataError>,
+    /// For each walk with a cursor: the value of `advances` when it has last read a page.
+    last_advance: BTreeMap<BucketId, u64>,
+    advances: u64,
+    failures: BTreeMap<BucketId, FailedRound>,
+}
+
+/// The last round of a bucket, if it has failed.
+struct FailedRound {
+    error: MetadataError,
+    /// So has the round before.
+    is_repeated: bool,
+    is_reported: bool,
+}
+
+/// How a bucket's round has left its walk.
+struct Round<C> {
+    page: Page,
+    cursor: C,
+    /// Whether it has read a page, and not only waited.
+    has_advanced: bool,
 }
 
 impl<C> Default for Walker<C> {
@@ -74,6 +95,8 @@ impl<C> Default for Walker<C> {
             walked: Vec::new(),
             queued: VecDeque::new(),
             cursors: BTreeMap::new(),
+            last_advance: BTreeMap::new(),
+            advances: 0,
             failures: BTreeMap::new(),
         }
     }
@@ -86,8 +109,9 @@ impl<C: Send> Walker<C> {
         self.failures.retain(|bucket, _| new.contains(bucket));
         new.retain(|bucket| !self.walked.contains(bucket));
         self.queued.retain(|bucket| new.remove(bucket));
-        self.queued
-            .extend(due.iter().filter(|bucket| new.remove(bucket)));
+        let mut new = Vec::from_iter(due.iter().filter(|bucket| new.remove(bucket)));
+        new.sort_by_key(|bucket| self.last_advance.get(bucket));
+        self.queued.extend(new);
     }
 
     /// Walks until the deadline, but at least a page. Returns the cursors of the walks that have ended.
@@ -111,16 +135,7 @@ impl<C: Send> Walker<C> {
                 ));
             }
             for (bucket, round) in buckets.into_iter().zip(join_all(rounds).await) {
-                self.failures.remove(&bucket);
-                match round {
-                    Ok(None) => {}
-                    Ok(Some((Page::Last, cursor))) => ended.push(cursor),
-                    Ok(Some((page, cursor))) => {
-                        self.cursors.insert(bucket, cursor);
-                        self.walked.extend((page == Page::More).then_some(bucket));
-                    }
-                    Err(error) => drop(self.failures.insert(bucket, error)),
-                }
+                ended.extend(self.note(bucket, round));
             }
             if self.queued.is_empty() || Instant::now() >= deadline {
                 return ended;
@@ -146,14 +161,55 @@ impl<C: Send> Walker<C> {
 
     /// The error of a bucket whose last round has failed, and that is still due.
     pub(crate) fn check(&self) -> Result<(), MetadataError> {
-        self.failures.values().next().cloned().map_or(Ok(()), Err)
+        let failed = self.failures.values().next();
+        failed.map_or(Ok(()), |failed| Err(failed.error.clone()))
     }
 
-    /// Lets the step count as failed while there is such a bucket.
-    pub(crate) fn report_failure(&self, turn: &Turn) {
-        if let Some((bucket, error)) = self.failures.first_key_value() {
-            turn.fail(format!("{bucket}: {error}"));
+    /// Lets the step count as failed if a bucket has failed in it, or has failed twice in a row.
+    pub(crate) fn report_failure(&mut self, turn: &Turn) {
+        if let Some(failure) = self.failure_to_report() {
+            turn.fail(failure);
         }
+    }
+
+    /// A single failure counts once, because the bucket may wait in the queue for hours until its next attempt.
+    fn failure_to_report(&mut self) -> Option<String> {
+        let mut first = None;
+        for (bucket, failed) in &mut self.failures {
+            if !std::mem::replace(&mut failed.is_reported, true) || failed.is_repeated {
+                first.get_or_insert_with(|| format!("{bucket}: {}", failed.error));
+            }
+        }
+        first
+    }
+
+    /// Returns the cursor if the walk has ended.
+    fn note(
+        &mut self,
+        bucket: BucketId,
+        round: Result<Option<Round<C>>, MetadataError>,
+    ) -> Option<C> {
+        let is_repeated = self.failures.remove(&bucket).is_some();
+        let last_advance = self.last_advance.remove(&bucket);
+        let round = round.unwrap_or_else(|error| {
+            let failed = FailedRound {
+                error,
+                is_repeated,
+                is_reported: false,
+            };
+            self.failures.insert(bucket, failed);
+            None
+        })?;
+        if round.page == Page::Last {
+            return Some(round.cursor);
+        }
+        self.advances += u64::from(round.has_advanced);
+        let advance = round.has_advanced.then_some(self.advances).or(last_advance);
+        self.last_advance.extend(advance.map(|at| (bucket, at)));
+        self.cursors.insert(bucket, round.cursor);
+        self.walked
+            .extend((round.page == Page::More).then_some(bucket));
+        None
     }
 }
 
@@ -162,14 +218,21 @@ async fn walk_until<W: Walks>(
     bucket: BucketId,
     last: Option<W::Cursor>,
     deadline: Instant,
-) -> Result<Option<(Page, W::Cursor)>, MetadataError> {
+) -> Result<Option<Round<W::Cursor>>, MetadataError> {
     let Some(mut walk) = walks.begin_round(bucket, last).await? else {
         return Ok(None);
     };
+    let mut has_advanced = false;
     loop {
         let page = walks.page(&mut walk).await?;
+        has_advanced |= page != Page::Waits;
         if page != Page::More || Instant::now() >= deadline {
-            return Ok(Some((page, walks.end_round(walk).await?)));
+            let cursor = walks.end_round(walk).await?;
+            return Ok(Some(Round {
+                page,
+                cursor,
+                has_advanced,
+            }));
         }
     }
 }
@@ -177,6 +240,7 @@ async fn walk_until<W: Walks>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use parking_lot::Mutex;
     use std::time::Duration;
 
     const PAGE_TIME: Duration = Duration::from_millis(10);
@@ -262,5 +326,35 @@ mod tests {
         assert!(!walker.is_busy());
         assert_eq!(round(walker, walks, &[], 9).await, []);
         assert_eq!(round(walker, walks, &[1], 9).await, [(1, 3)]);
+    }
+
+    /// Method: ten buckets fill a queue that has room for four pages at each offer, as transitions do.
+    #[tokio::test(start_paused = true)]
+    async fn walks_that_wait_for_the_same_room_take_turns() {
+        static PAGES: Mutex<Vec<u64>> = Mutex::new(Vec::new());
+        let walks = &Scripted(|bucket, _| {
+            let mut pages = PAGES.lock();
+            if pages.len() == AT_ONCE {
+                return Ok(Page::Waits);
+            }
+            pages.push(bucket);
+            Ok(Page::More)
+        });
+        let walker = &mut Walker::default();
+        for expected in [[1, 2, 3, 4], [5, 6, 7, 8], [9, 10, 1, 2], [3, 4, 5, 6]] {
+            round(walker, walks, &Vec::from_iter(1..=10), 99).await;
+            assert_eq!(std::mem::take(&mut *PAGES.lock()), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failure_counts_once_until_it_is_repeated() {
+        let walks = &Scripted(|_, _| Err(MetadataError::RowDamaged));
+        let walker = &mut Walker::default();
+        for is_lasting in [false, true] {
+            round(walker, walks, &[1], 1).await;
+            assert!(walker.failure_to_report().is_some());
+            assert_eq!(walker.failure_to_report().is_some(), is_lasting);
+        }
     }
 }
