@@ -11,7 +11,7 @@
 //! wall clocks contradict this one's, and while deletions are held after a restore. It reads a thousand versions at once
 //! and works for up to a fifth of each second, which leaves the rest to requests.
 //!
-//! Transitions come last. They wait while the queue of recoding is full, and the next day's walk takes their place.
+//! Transitions come last. They wait while the queue of recoding is full, and the next day's walk then takes their place.
 
 mod due;
 
@@ -100,8 +100,8 @@ impl Walks for Expiring<'_> {
     ) -> Result<Option<Self::Walk>, MetadataError> {
         let Self { reclaimer, wall } = *self;
         let walk = match last {
-            Some(last) if !last.is_at_transitions() => Some(last),
-            // The next day's walk may have taken the place of transitions.
+            Some(last) if !last.is_waiting => Some(last),
+            // The next day's walk may have taken the place of transitions that wait.
             last => {
                 let due = reclaimer
                     .core
@@ -118,7 +118,8 @@ impl Walks for Expiring<'_> {
     }
 
     async fn page(&self, (walk, rules): &mut Self::Walk) -> Result<Page, MetadataError> {
-        if walk.is_at_transitions() && !self.reclaimer.core.read(has_room).await? {
+        walk.is_waiting = walk.is_at_transitions() && !self.reclaimer.core.read(has_room).await?;
+        if walk.is_waiting {
             return Ok(Page::Waits);
         }
         self.reclaimer.walk_on(walk, rules, self.wall).await

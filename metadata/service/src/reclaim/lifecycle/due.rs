@@ -28,6 +28,8 @@ pub(super) struct BucketWalk {
     /// Versions read since the position was stored.
     pub(super) unstored: usize,
     pub(super) counts: Option<WalkCounts>,
+    /// Its transitions have met a full queue.
+    pub(super) is_waiting: bool,
 }
 
 impl BucketWalk {
@@ -99,6 +101,7 @@ fn walk_of(
             at: ExpiryPosition::stored(bucket, &walk.next)?,
             unstored: 0,
             counts: walk.counts,
+            is_waiting: false,
         })
     });
     // A clock that was wrong may have counted another day, perhaps a later one.
@@ -111,6 +114,7 @@ fn walk_of(
         at: ExpiryPosition::stored(bucket, &LifecyclePosition::Uploads).expect("a beginning"),
         unstored: 0,
         counts: None,
+        is_waiting: false,
     };
     let unfinished = unfinished.filter(|walk| !(is_new && walk.is_at_transitions()));
     unfinished.or_else(|| is_new.then(new))
