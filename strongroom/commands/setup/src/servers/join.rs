@@ -203,7 +203,15 @@ fn check_options(options: &Options, role: ServerRole) -> Result<()> {
             !flash.is_empty() || !spinning.is_empty(),
             "the token is for a storage server, which needs --disks or --spinning-disks"
         );
-        ConfiguredFolders::new(flash, spinning)?;
+        // A disk may be mounted later.
+        for folder in ConfiguredFolders::new(flash, spinning)?.all() {
+            if !folder.is_dir() {
+                eprintln!(
+                    "warning: {} is no folder; mount its disk, or correct the name in storage.toml",
+                    folder.display()
+                );
+            }
+        }
     }
     Ok(())
 }
