@@ -75,7 +75,7 @@ enum Command {
     Server(cluster_commands::servers::server::Options),
     /// Show and change the settings that are equal on all metadata servers, such as the audit
     Settings(cluster_commands::servers::settings::Options),
-    /// Make the certificate of a server, an operator or a monitor
+    /// Make the certificate of a server, an operator, a monitor or an auditor
     Certificate(setup_commands::keys::certificate::Options),
     /// Verify the audit trail, and show who has read or changed what
     Audit(bucket_commands::audit::Options),

@@ -19,6 +19,8 @@ use server::role::metadata::load_authority;
 use std::path::PathBuf;
 use types::NodeId;
 
+const USUAL_DAYS: u32 = 90;
+
 #[derive(clap::Args)]
 pub struct Options {
     /// The data folder with the cluster's authority; for an operator, a monitor or an auditor, that of a metadata server
@@ -39,8 +41,8 @@ pub struct Options {
     /// A name or IP address that operators or S3 clients use for the server; can be repeated
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     name: Vec<String>,
-    /// Days for which the certificate of an operator, a monitor or an auditor is valid; commands renew an operator's in time
-    #[arg(long, value_name = "DAYS", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..=825))]
+    /// Days for which the certificate of an operator, a monitor or an auditor is valid. Commands renew those of operators and monitors
+    #[arg(long, value_name = "DAYS", default_value_t = USUAL_DAYS, value_parser = clap::value_parser!(u32).range(1..=825))]
     days: u32,
     /// The PEM file for key and certificate, which only its owner can read
     #[arg(long, value_name = "FILE")]
@@ -70,6 +72,16 @@ pub fn run(options: Options) -> Result<()> {
     leave_for_report(&home, &issued.certificate_pem)?;
     files::write_pair(&options.out, &issued.key_pem, &issued.certificate_pem)?;
     let (out, node) = (options.out.display(), options.node.number());
+    if options.days < USUAL_DAYS && matches!(role, Role::Operator | Role::Monitor) {
+        let flag = if role == Role::Monitor {
+            " --monitor"
+        } else {
+            ""
+        };
+        eprintln!(
+            "note: --days does not end this access, because commands renew the certificate. To end it: strongroom operator rm {node}{flag}"
+        );
+    }
     write_line(&format!(
         "{out} has the key and the certificate of {role} {node}"
     ))
