@@ -12,6 +12,7 @@
 //! | `schedule` | the pause after each kind of step |
 //! | `budget` | how bulk work divides each second |
 //! | `history` | the state of a job, from the steps so far |
+//! | `earlier_panic` | the record of the panic that ended the process before |
 //! | `runner` | the loop of one job |
 //! | `set` | the jobs of one server: start, wake, list, stop |
 //!
@@ -19,6 +20,7 @@
 //! ([`types::background`]). The crate uses only tokio's clock, and no randomness, so a simulation runs the same jobs.
 
 mod budget;
+mod earlier_panic;
 mod history;
 mod job;
 mod outcome;

@@ -1,6 +1,7 @@
 //! The jobs of one server.
 
 use crate::budget::Budget;
+use crate::earlier_panic::EarlierPanic;
 use crate::history::History;
 use crate::job::{Job, Leader};
 use crate::runner::{BoundJob, Duty, Handle, Runner, Steps};
@@ -8,6 +9,7 @@ use crate::schedule::Schedule;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -18,6 +20,7 @@ use types::wire::jobs::JobRecord;
 #[derive(Default)]
 pub struct Jobs {
     handles: Mutex<Vec<Handle>>,
+    earlier_panic: Mutex<Option<EarlierPanic>>,
     budget: Arc<Mutex<Budget>>,
     stop: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
@@ -96,10 +99,18 @@ impl Jobs {
             .for_each(|job| job.wake.notify_one());
     }
 
-    /// The jobs that the server has now, in the order of their start.
+    /// A panic in this work ended the server's previous process so long ago. It has a record until it is an hour old.
+    pub fn note_earlier_panic(&self, work: String, age: Duration) {
+        *self.earlier_panic.lock() = Some(EarlierPanic::new(work, age, Instant::now()));
+    }
+
+    /// A recent panic, and then the jobs that the server has now, in the order of their start.
     pub fn records(&self) -> Vec<JobRecord> {
-        let record = |job: &Handle| job.history.lock().record(job.name, Instant::now());
-        self.handles.lock().iter().filter_map(record).collect()
+        let now = Instant::now();
+        let (panic, handles) = (self.earlier_panic.lock(), self.handles.lock());
+        let panic = panic.iter().filter_map(|panic| panic.record(now));
+        let record = |job: &Handle| job.history.lock().record(job.name, now);
+        panic.chain(handles.iter().filter_map(record)).collect()
     }
 
     /// Returns once no step is under way.

@@ -215,3 +215,17 @@ async fn a_job_ends_with_its_server_or_after_a_last_step() {
     sleep(2 * SECOND).await;
     assert_eq!(jobs.records(), []);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_earlier_panic_has_a_record_until_it_is_an_hour_old() {
+    let jobs = Jobs::default();
+    jobs.note_earlier_panic("repairs".into(), 3000 * SECOND);
+    sleep(599 * SECOND).await;
+    let shown = |job: JobRecord| (job.name, job.state, job.seconds);
+    assert_eq!(
+        Vec::from_iter(jobs.records().into_iter().map(shown)),
+        [("repairs".to_owned(), JobState::Panicked, 3599)]
+    );
+    sleep(SECOND).await;
+    assert_eq!(jobs.records(), []);
+}

@@ -6,7 +6,8 @@ use std::fs;
 use std::path::PathBuf;
 use strongroom_tests::{Cluster, Content, place};
 
-/// A panic in a background task or thread of any role ends the process, which names the task. Nothing is lost.
+/// A panic in a background task or thread of any role ends the process, which names the task. After the restart, so
+/// does `status`. Nothing is lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_panic_in_the_background_ends_the_process() {
     let (mut cluster, trigger) = stopped_cluster("background-panic");
@@ -26,6 +27,11 @@ async fn a_panic_in_the_background_ends_the_process() {
         assert_eq!(cluster.wait_stopped().unwrap().code(), Some(1), "{task}");
         assert_blames(&cluster, task);
         cluster.start_again().unwrap();
+        until(&format!("the status names the panic in {task}"), || {
+            let status = cluster.run(&["status"]).unwrap().stdout;
+            String::from_utf8_lossy(&status).contains(&format!("in {task:?} on"))
+        })
+        .await;
     }
     support::check(&support::client(&cluster), "data", "kept", content)
         .await

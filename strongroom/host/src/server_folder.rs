@@ -6,6 +6,7 @@
 //! ROLE.toml          its configuration. It is written last: without it the folder is unfinished
 //! server.metadata-servers.toml   of a storage server or a gateway: the metadata servers that it knew last
 //! server.events/     of a gateway: events that wait for notification targets, encrypted
+//! server.panic       the work whose panic has ended the process, until the next start
 //! groups-N.table     of a storage server: which disk has what, for a restore of the metadata from an older backup
 //! root.key, slot     of a metadata server: its keys. If the root key is kept outside, root.toml says where
 //! refused-pins-*     the PINs that its HSM has refused

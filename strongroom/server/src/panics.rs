@@ -7,6 +7,20 @@
 //!
 //! The process does not drain first: its memory may be inconsistent, and draining may wait for the work that has ended.
 //! That is as safe as `kill -9`. It does not abort either, since a core dump would contain keys.
+//!
+//! Before it ends, it writes the name of the work into a file. The next process reports that with its jobs.
+
+use jobs::Jobs;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{OnceLock, mpsc};
+use std::time::Duration;
+
+/// A volume that hangs must not keep the process alive.
+const NOTE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Where this process notes a panic. Of several servers in one process, the first chooses it.
+static NOTE: OnceLock<PathBuf> = OnceLock::new();
 
 /// Applies to all threads, for the life of the process.
 pub(crate) fn watch() {
@@ -23,10 +37,34 @@ pub(crate) fn watch() {
             task,
             "a background task has panicked, so the server stops; restart it"
         );
+        write_note(task);
         host::process_end::at_once(1)
     });
     #[cfg(debug_assertions)]
     plant_for_tests();
+}
+
+/// Keeps the note of a panic beside the server's certificate. If the previous process has left one, `jobs` report it.
+pub(crate) fn remember_beside(certificate: &Path, jobs: &Jobs) {
+    let note = certificate.with_extension("panic");
+    if let Ok(written) = fs::metadata(&note).and_then(|file| file.modified()) {
+        // On a full volume, the file is empty.
+        let work = fs::read_to_string(&note).ok().filter(|it| !it.is_empty());
+        let work = work.unwrap_or_else(|| "background work".to_owned());
+        jobs.note_earlier_panic(work, written.elapsed().unwrap_or_default());
+        if let Err(error) = fs::remove_file(&note) {
+            tracing::warn!(file = %note.display(), %error, "the note of a panic was not removed");
+        }
+    }
+    NOTE.get_or_init(|| note);
+}
+
+/// A failure is ignored: the log has the panic.
+fn write_note(work: &str) {
+    let Some(note) = NOTE.get() else { return };
+    let (work, (written, wait)) = (work.to_owned(), mpsc::channel());
+    drop(std::thread::Builder::new().spawn(move || written.send(fs::write(note, work))));
+    drop(wait.recv_timeout(NOTE_TIMEOUT));
 }
 
 /// Once the file `STRONGROOM_TEST_PANIC` exists, the work that it names panics. The file is then removed.
@@ -36,14 +74,14 @@ fn plant_for_tests() {
         return;
     };
     let plant = move || {
-        let name = std::fs::read_to_string(&file).ok();
+        let name = fs::read_to_string(&file).ok();
         types::background::planted::plant(name.filter(|name| !name.is_empty())?);
-        std::fs::remove_file(&file).ok()
+        fs::remove_file(&file).ok()
     };
     if plant().is_none() {
         std::thread::spawn(move || {
             while plant().is_none() {
-                std::thread::sleep(std::time::Duration::from_millis(20));
+                std::thread::sleep(Duration::from_millis(20));
             }
         });
     }

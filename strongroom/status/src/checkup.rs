@@ -72,7 +72,8 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         all.extend(checkup.replicas.iter().filter_map(replica));
         all.extend(checkup.gateways.iter().filter_map(gateway));
         all.extend(flapping(&checkup.flapping));
-        all.extend(failing_jobs(&checkup.failing_jobs));
+        all.extend(by_name(&checkup.panicked_jobs).map(panicked_job));
+        all.extend(by_name(&checkup.failing_jobs).map(failing_job));
     }
     all.sort_by_key(|finding| (std::cmp::Reverse(finding.level), !finding.is_fault));
     all
@@ -184,29 +185,32 @@ fn replica(check: &ReplicaCheck) -> Option<Finding> {
     })
 }
 
-/// The servers on which a job fails share a line.
-fn failing_jobs(all: &[FailingJob]) -> Vec<Finding> {
+/// The servers on which a job fails share a line. For each name: the job of the first server, and words for the others.
+fn by_name(all: &[FailingJob]) -> impl Iterator<Item = (&FailingJob, String)> {
     let mut by_name = BTreeMap::<&str, Vec<&FailingJob>>::new();
     for job in all {
         by_name.entry(&job.name).or_default().push(job);
     }
-    let finding = |jobs: Vec<&FailingJob>| {
-        let FailingJob {
-            server,
-            name,
-            seconds,
-        } = jobs[0];
-        let others = match jobs.len() - 1 {
-            0 => String::new(),
-            more => format!(", and on {more} more"),
-        };
-        let text = format!(
-            "{name:?} has failed on {server} for {}{others}; `strongroom jobs` says why",
-            Seconds(*seconds)
-        );
-        Finding::new(Level::Warn, "A background job keeps failing", "job", text)
-    };
-    by_name.into_values().map(finding).collect()
+    by_name.into_values().map(|jobs| match jobs.len() - 1 {
+        0 => (jobs[0], String::new()),
+        more => (jobs[0], format!(", and on {more} more")),
+    })
+}
+
+fn failing_job((job, others): (&FailingJob, String)) -> Finding {
+    let (name, server, time) = (&job.name, job.server, Seconds(job.seconds));
+    let text =
+        format!("{name:?} has failed on {server} for {time}{others}; `strongroom jobs` says why");
+    Finding::new(Level::Warn, "A background job keeps failing", "job", text)
+}
+
+fn panicked_job((job, others): (&FailingJob, String)) -> Finding {
+    let (name, server, time) = (&job.name, job.server, Seconds(job.seconds));
+    let text = format!(
+        "in {name:?} on {server} {time} ago{others}; this is a bug: please report it, with the lines `panicked at` of the log"
+    );
+    let title = "A server has restarted after a panic";
+    Finding::new(Level::Warn, title, "panic", text)
 }
 
 /// The disks of a server share a line.

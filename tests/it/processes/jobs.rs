@@ -5,7 +5,7 @@ use std::fs;
 use strongroom_tests::{Joined, wait_until};
 
 /// `status`, `jobs` and the metrics name a job that keeps failing, until it works again. After a panic in a job, `status`
-/// names its server.
+/// names its server. Once that has restarted, `status` names the panic, until the next restart.
 /// Method: a folder takes the place of a storage server's copy of the group table.
 #[test]
 fn a_job_that_keeps_failing_or_panics_shows_in_the_status() {
@@ -21,19 +21,8 @@ fn a_job_that_keeps_failing_or_panics_shows_in_the_status() {
     cluster.storage[0].set("STRONGROOM_TEST_PANIC", trigger.to_str().unwrap());
     cluster.storage[0].start().unwrap();
 
-    // Waits until a command ends with this code, and has printed these texts, and not those after a `!`.
-    let until = |command: &str, code, texts: &[&str]| {
-        let words = Vec::from_iter(command.split(' '));
-        wait_until(&format!("{command} says {texts:?}"), SOON, || {
-            std::thread::sleep(std::time::Duration::from_secs(1));
-            let output = cluster.attempt(&words).unwrap();
-            let said = String::from_utf8_lossy(&output.stdout);
-            let fits =
-                |text: &&str| text.starts_with('!') != said.contains(text.trim_start_matches('!'));
-            output.status.code() == Some(code) && texts.iter().all(fits)
-        });
-    };
     until(
+        &cluster,
         "status",
         0,
         &[
@@ -42,19 +31,52 @@ fn a_job_that_keeps_failing_or_panics_shows_in_the_status() {
             "!directory",
         ],
     );
-    until("jobs", 3, &["failing", "Is a directory", "!not known"]);
     until(
+        &cluster,
+        "jobs",
+        3,
+        &["failing", "Is a directory", "!not known"],
+    );
+    until(
+        &cluster,
         "metrics strongroom_job_failing_seconds",
         0,
         &[r#"name="copies of the group table""#],
     );
 
     fs::remove_dir(&copy).unwrap();
-    until("jobs", 0, &["!Is a directory"]);
-    until("jobs --json", 0, &["Is a directory"]);
-    until("status", 0, &["health   good"]);
+    until(&cluster, "jobs", 0, &["!Is a directory"]);
+    until(&cluster, "jobs --json", 0, &["Is a directory"]);
+    until(&cluster, "status", 0, &["health   good"]);
 
     fs::write(&trigger, "repairs").unwrap();
-    until("status", 3, &["does not answer"]);
-    until("jobs", 0, &["are not known"]);
+    until(&cluster, "status", 3, &["does not answer"]);
+    until(&cluster, "jobs", 0, &["are not known"]);
+
+    cluster.storage[0].kill().unwrap();
+    cluster.storage[0].start().unwrap();
+    let named = [
+        "WARNING: A server has restarted after a panic",
+        r#"in "repairs" on"#,
+    ];
+    until(&cluster, "status", 0, &named);
+    until(&cluster, "jobs", 3, &["panicked", "!not known"]);
+
+    cluster.storage[0].stop().unwrap();
+    cluster.storage[0].start().unwrap();
+    until(&cluster, "jobs", 0, &["!panicked", "!not known"]);
+    until(&cluster, "status", 0, &["health   good"]);
+}
+
+/// Waits until a command ends with this code, and has printed these texts, and not those after a `!`.
+fn until(cluster: &Joined, command: &str, code: i32, texts: &[&str]) {
+    let words = Vec::from_iter(command.split(' '));
+    wait_until(&format!("{command} says {texts:?}"), SOON, || {
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        let output = cluster.attempt(&words).unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        let fits =
+            |text: &&str| text.starts_with('!') != said.contains(text.trim_start_matches('!'));
+        output.status.code() == Some(code) && texts.iter().all(fits)
+    });
 }

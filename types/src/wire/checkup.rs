@@ -33,6 +33,8 @@ pub struct Checkup {
     pub troubles: Vec<Trouble>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failing_jobs: Vec<FailingJob>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub panicked_jobs: Vec<FailingJob>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

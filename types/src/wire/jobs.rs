@@ -36,6 +36,8 @@ pub enum JobState {
     Retrying,
     /// Its steps have failed for so long that the cluster is not good.
     Failing,
+    /// Its panic has lately ended the server's process. This record stands beside that of the restarted job.
+    Panicked,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +56,7 @@ pub struct ServerJobs {
     pub jobs: Option<Vec<JobRecord>>,
 }
 
-/// What a [checkup](super::checkup::Checkup) says about a job that keeps failing.
+/// What a [checkup](super::checkup::Checkup) says about a job that keeps failing, or has panicked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailingJob {
     pub server: NodeId,
@@ -96,14 +98,23 @@ impl JobState {
             Self::Waiting => "waiting",
             Self::Retrying => "retrying",
             Self::Failing => "failing",
+            Self::Panicked => "panicked",
         }
     }
 }
 
 impl ServerJobs {
     pub fn failing(&self) -> impl Iterator<Item = FailingJob> {
+        self.in_state(JobState::Failing)
+    }
+
+    pub fn panicked(&self) -> impl Iterator<Item = FailingJob> {
+        self.in_state(JobState::Panicked)
+    }
+
+    fn in_state(&self, state: JobState) -> impl Iterator<Item = FailingJob> {
         let jobs = self.jobs.iter().flatten();
-        jobs.filter(|job| job.state == JobState::Failing)
+        jobs.filter(move |job| job.state == state)
             .map(|job| FailingJob {
                 server: self.server,
                 name: job.name.clone(),

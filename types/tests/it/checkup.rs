@@ -135,6 +135,7 @@ fn checkups_stay_the_same() {
             .into(),
         troubles: Vec::new(),
         failing_jobs: Vec::new(),
+        panicked_jobs: Vec::new(),
     };
     golden("checkup", &checkup);
     let outcomes = [
@@ -202,5 +203,15 @@ fn jobs_stay_the_same() {
         failing_jobs: server.failing().collect(),
         ..Checkup::default()
     };
-    golden("jobs", &(vitals, server, checkup));
+    golden("jobs", &(vitals, server.clone(), checkup));
+
+    let server = ServerJobs {
+        jobs: Some(vec![job(Panicked)]),
+        ..server
+    };
+    let checkup = Checkup {
+        panicked_jobs: server.panicked().collect(),
+        ..Checkup::default()
+    };
+    golden("panicked-jobs", &(server, checkup));
 }

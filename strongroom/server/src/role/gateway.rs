@@ -358,6 +358,7 @@ impl RunningGateway {
         let fitness = Arc::<GatewayFitness>::default();
         let jobs = Arc::<Jobs>::default();
         process.start_renewal(&servers, &jobs);
+        crate::panics::remember_beside(process.certificate(), &jobs);
         let listed = Arc::clone(&jobs);
         let reporter = VitalsReporter::new(
             process.node,

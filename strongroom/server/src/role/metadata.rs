@@ -98,6 +98,7 @@ impl RunningMetadataServer {
 
     fn start_jobs(&self, config: MetadataSettings) -> Result<()> {
         let (home, replica) = (&self.home, &self.replica);
+        crate::panics::remember_beside(&home.certificate(), replica.server().jobs());
         self.start_backups(config.backup_s3);
         self.start_renewal(config.renew_before_days);
         root_key::start_token_renewal(home, replica.server().jobs())?;

@@ -69,12 +69,14 @@ impl Health {
             self.fleet.flapping(),
             self.jobs_of_cluster()
         );
+        let jobs = jobs?;
         Ok(Checkup {
             gateways: gateways?,
             replicas,
             flapping: flapping?,
             troubles: self.troubles(),
-            failing_jobs: jobs?.iter().flat_map(ServerJobs::failing).collect(),
+            failing_jobs: jobs.iter().flat_map(ServerJobs::failing).collect(),
+            panicked_jobs: jobs.iter().flat_map(ServerJobs::panicked).collect(),
         })
     }
 

@@ -55,14 +55,9 @@ pub fn run(Options { node, cluster }: &Options) -> Result<()> {
             write_line(&line)?;
         }
     }
-    attention_if(
-        servers
-            .iter()
-            .flat_map(ServerJobs::failing)
-            .next()
-            .is_some(),
-        "a job keeps failing",
-    )
+    let has = |state| all_jobs(&servers).any(|(_, job)| job.state == state);
+    attention_if(has(JobState::Failing), "a job keeps failing")?;
+    attention_if(has(JobState::Panicked), "a job has panicked")
 }
 
 fn all_jobs(servers: &[ServerJobs]) -> impl Iterator<Item = (NodeId, &JobRecord)> {

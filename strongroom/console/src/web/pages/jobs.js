@@ -6,7 +6,7 @@ import { serverName } from '../health.js'
 import { problem, quiet, section, state, table } from '../ui.js'
 
 // The most urgent first.
-const LEVELS = { failing: 'warn', retrying: 'warn', waiting: 'busy', working: 'busy' }
+const LEVELS = { panicked: 'warn', failing: 'warn', retrying: 'warn', waiting: 'busy', working: 'busy' }
 
 const COLUMNS = [
   {
@@ -17,7 +17,7 @@ const COLUMNS = [
   { title: 'Job', value: (job) => job.name },
   { title: 'Server', value: (job) => job.server },
   { title: 'For', value: (job) => job.seconds, show: (job) => duration(job.seconds), number: true },
-  { title: 'Detail', value: (job) => (LEVELS[job.state] === 'warn' ? job.last_error.text : (job.note ?? '')) },
+  { title: 'Detail', value: (job) => job.note ?? (LEVELS[job.state] === 'warn' ? job.last_error.text : '') },
 ]
 
 export function jobs() {

@@ -1,0 +1,1 @@
+’ƒ¦server¤role§Storage¤jobs‘†¤name§repairs¥state¨panicked§seconds(¤note£why¨failuresªlast_error‚¤text¥error«seconds_ago„¨gateways¨replicas¨flapping­panicked_jobs‘ƒ¦server¤name§repairs§seconds(
