@@ -1,7 +1,7 @@
 //! Does the steps of a plan, by the same commands as an operator does them by hand.
 
 use super::access_keys;
-use super::steps::{Action, Input, NUMBER, Step};
+use super::steps::{Action, ClusterOrigin, Input, NUMBER, Step};
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
@@ -77,8 +77,9 @@ pub(super) fn do_step(
             shell,
             print,
             admin,
+            origin,
             ..
-        } => fetch_operator(shell, print, admin, target),
+        } => fetch_operator(shell, print, admin, *origin, target),
         Action::MayStop { node, patience } => {
             may_stop::insist(target, &[*node], InMaintenance::Running, *patience)
         }
@@ -171,7 +172,13 @@ pub(super) fn stream_there(
     }
 }
 
-fn fetch_operator(shell: &str, print: &str, admin: &HostAddress, target: &Cluster) -> Result<()> {
+fn fetch_operator(
+    shell: &str,
+    print: &str,
+    admin: &HostAddress,
+    origin: ClusterOrigin,
+    target: &Cluster,
+) -> Result<()> {
     let profile = std::path::absolute(target.file())?;
     let folder = profile.parent().unwrap_or(Path::new("/"));
     files::make_folder(folder)?;
@@ -190,14 +197,26 @@ fn fetch_operator(shell: &str, print: &str, admin: &HostAddress, target: &Cluste
         admin: vec![admin.clone()],
         metadata: theirs.metadata,
     };
-    found.write(&profile)?;
+    if origin == ClusterOrigin::Restored {
+        // Without a profile, the next plan would make a new cluster.
+        found.write(&profile)?;
+        return await_first_server(target);
+    }
+    // With a profile, the next plan would not start the server again.
+    let trial = target.by_file(profile.with_added_extension("unconfirmed"));
+    found.write(trial.file())?;
+    await_first_server(&trial)?;
+    fs::rename(trial.file(), &profile).with_context(|| format!("writing {}", profile.display()))
+}
+
+fn await_first_server(target: &Cluster) -> Result<()> {
     let began = Instant::now();
     loop {
         let asked = target.ask(async |servers: &RemoteMetadata| Ok(servers.members().await?));
         match asked {
             Ok(_) => return Ok(()),
             Err(error) if began.elapsed() > START_TIMEOUT => {
-                return Err(error.context("waiting for the first metadata server"));
+                return Err(error.context("the first metadata server does not answer; see its log"));
             }
             Err(_) => std::thread::sleep(POLL_INTERVAL),
         }

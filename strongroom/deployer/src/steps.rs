@@ -36,11 +36,19 @@ pub(super) enum Action {
         /// The command that prints a file of this folder, without the file's name.
         print: String,
         admin: HostAddress,
+        origin: ClusterOrigin,
     },
     /// Waits, for so long at most, until a server may stop.
     MayStop { node: NodeId, patience: Duration },
     /// Writes the admin addresses into the operator's profile.
     SetAdmin(Vec<HostAddress>),
+}
+
+/// Where the state of a first metadata server comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClusterOrigin {
+    New,
+    Restored,
 }
 
 /// What a command reads from its standard input.

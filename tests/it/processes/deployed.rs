@@ -19,6 +19,26 @@ fn machine(hall: &Hall, name: &str, address: &str, roles: &str, more: &str) -> S
     )
 }
 
+/// Applies the file with a `start` that starts nothing, and interrupts the wait for the first metadata server.
+fn give_up_on_the_first_server(hall: &Hall, file: &str) {
+    let broken = format!("{file}.broken");
+    let text = fs::read_to_string(file).unwrap();
+    fs::write(&broken, text.replace("\nstart = \"", "\nstart = \"exit; ")).unwrap();
+    let (program, folder) = (hall.program.display(), hall.folder.display());
+    hall.shell(&format!(
+        "{program} deploy apply {broken} --cluster {folder}/operator/profile.toml </dev/null >>{folder}/log 2>&1 & \
+         echo $! >{folder}/apply.pid"
+    ));
+    wait_until("apply waits for the server", SOON, || {
+        let files = fs::read_dir(hall.folder.join("operator"))
+            .into_iter()
+            .flatten();
+        let mut names = files.map(|file| file.unwrap().file_name());
+        names.any(|name| name.to_string_lossy().starts_with("profile.toml"))
+    });
+    hall.shell(&format!("kill $(cat {folder}/apply.pid)"));
+}
+
 /// A file and a command make a cluster whose servers know each other by name. A server is found again after its address
 /// has changed. The upgrade restarts every server, and nothing while one is away. A machine takes the place of another
 /// by two words in the file, and another one gets spinning disks.
@@ -60,6 +80,7 @@ fn a_file_makes_a_cluster_and_changes_it() {
         plan.contains("b: ") && plan.contains("--advertise b.hall.test:9100"),
         "{plan}"
     );
+    give_up_on_the_first_server(&hall, &file);
     hall.run(&["deploy", "apply", &file]);
     assert!(hall.is_whole());
     let servers = hall.run(&["server", "ls"]);

@@ -55,6 +55,12 @@ impl Cluster {
         &self.cluster
     }
 
+    /// The same, by another connection file.
+    #[must_use]
+    pub fn by_file(&self, cluster: PathBuf) -> Self {
+        Self { cluster, ..*self }
+    }
+
     pub fn connection_file(&self) -> Result<ConnectionFile> {
         ConnectionFile::read(&self.cluster)
     }

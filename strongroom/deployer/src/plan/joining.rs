@@ -2,7 +2,7 @@
 
 use super::planner::Planner;
 use crate::description::{ClusterDescription, CommandTemplates, Machine, ports};
-use crate::steps::{Action, Input, NUMBER, Step, quoted};
+use crate::steps::{Action, ClusterOrigin, Input, NUMBER, Step, quoted};
 use std::net::SocketAddr;
 use types::profile::DiskClass;
 use types::wire::admin::ServerRole;
@@ -26,7 +26,9 @@ impl Planner<'_> {
         self.there(about, (first, role), command, Input::Nothing);
         let start = self.commands.start.clone();
         self.service("starts", &start, (first, role));
-        self.plan.steps.push(fetch_operator(self.commands, first));
+        self.plan
+            .steps
+            .push(fetch_operator(self.commands, first, ClusterOrigin::New));
         self.set_rack(first, "1");
     }
 
@@ -143,7 +145,11 @@ impl Planner<'_> {
 }
 
 /// The step that brings the operator's files from the first metadata server.
-pub(crate) fn fetch_operator(commands: &CommandTemplates, first: &Machine) -> Step {
+pub(crate) fn fetch_operator(
+    commands: &CommandTemplates,
+    first: &Machine,
+    origin: ClusterOrigin,
+) -> Step {
     let role = ServerRole::Metadata;
     Step {
         about: "the first operator's certificate and profile come here".to_owned(),
@@ -155,6 +161,7 @@ pub(crate) fn fetch_operator(commands: &CommandTemplates, first: &Machine) -> St
                 commands.as_user(&["cat", &commands.data(first, role)])
             ),
             admin: first.at(ports(role).admin),
+            origin,
         },
     }
 }

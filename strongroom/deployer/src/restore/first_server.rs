@@ -4,6 +4,7 @@
 //! made for this one transfer.
 
 use super::super::remote::Server;
+use super::super::steps::ClusterOrigin;
 use super::super::{perform, plan};
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
@@ -164,7 +165,7 @@ pub(super) fn start_first(first: Server<'_>, target: &Cluster, folder: &Path) ->
             fs::rename(&file, aside).with_context(|| format!("renaming {}", file.display()))?;
         }
     }
-    let fetch = plan::fetch_operator(first.commands, first.machine);
+    let fetch = plan::fetch_operator(first.commands, first.machine, ClusterOrigin::Restored);
     write_line(&fetch.about)?;
     perform::do_step(&fetch.action, target, &mut None)
 }
