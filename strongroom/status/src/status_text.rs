@@ -235,6 +235,11 @@ impl ClusterStatus {
         }
         let is_shown =
             |disk: &&DiskReport| away.iter().all(|server| disk.node != Some(server.node));
+        let names_of_disks = self.disks.iter().map(|disk| disk.disk.to_string());
+        let width = names_of_disks
+            .map(|name| name.len())
+            .max()
+            .unwrap_or_default();
         for disk in self.disks.iter().filter(is_shown) {
             let (state, mut why) = disk_state_text(disk);
             // The number in the name of a folder need not be the id of its disk.
@@ -248,8 +253,8 @@ impl ClusterStatus {
             let name = disk.node.and_then(|node| names.name(node));
             writeln!(
                 f,
-                "{}  {shards:>8} shards  {used:>8} MiB used  {free:>8} MiB free  {state:<8} {}{}",
-                disk.disk,
+                "{:<width$}  {shards:>8} shards  {used:>8} MiB used  {free:>8} MiB free  {state:<8} {}{}",
+                disk.disk.to_string(),
                 name.map(|name| format!("in {name}: ")).unwrap_or_default(),
                 names.in_text(if why.is_empty() { &disk.engine } else { &why })
             )?;
