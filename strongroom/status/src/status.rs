@@ -132,7 +132,8 @@ pub fn disk_state_text(disk: &DiskReport) -> (&'static str, String) {
             let full = disk.full.then(|| FULL_TEXT.to_owned());
             let orphans = disk.orphans.map(|orphans| orphans_text(disk.disk, orphans));
             let comparing = disk.uncompared.then(|| COMPARING_TEXT.to_owned());
-            let why = [disk.slow.clone(), full, orphans, comparing]
+            let removed = disk.removed.then(|| REMOVED_TEXT.to_owned());
+            let why = [removed, disk.slow.clone(), full, orphans, comparing]
                 .into_iter()
                 .flatten();
             (state, why.collect::<Vec<_>>().join("; "))
@@ -150,6 +151,8 @@ pub fn disk_state_text(disk: &DiskReport) -> (&'static str, String) {
 const FULL_TEXT: &str = "it takes no more shards: add disks, or delete objects";
 const READ_ONLY_TEXT: &str = "its data can still be read: replace it";
 const COMPARING_TEXT: &str = "still being compared with the metadata: shards may be missing";
+
+const REMOVED_TEXT: &str = "removed from the cluster: once it has no shards, take its folder out of the server's configuration";
 
 fn orphans_text(disk: DiskId, orphans: u64) -> String {
     let disk = disk.number();

@@ -97,6 +97,13 @@ async fn disks_are_added_and_drained_under_load() {
         cluster
             .command(&["disk", "remove", &first.to_string()])
             .unwrap();
+        let listed = cluster.command(&["disk", "ls"]).unwrap().stdout;
+        let listed = String::from_utf8(listed).unwrap();
+        let removed = listed
+            .lines()
+            .filter(|line| line.contains("removed from the cluster"));
+        let removed = Vec::from_iter(removed.filter_map(|line| line.split_whitespace().next()));
+        assert_eq!(removed, [first.to_string()], "{listed}");
         cluster.storage[0].kill().unwrap();
     });
     let client = client_of(&cluster, &cluster.gateway);

@@ -134,6 +134,9 @@ pub struct DiskReport {
     /// It serves, but has no room for more shards.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub full: bool,
+    /// Its server still has it open, but the cluster does not list it. Only a status sets this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub removed: bool,
     /// The number of orphans, if there are too many to remove them without an operator. None is removed then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub orphans: Option<u64>,
@@ -176,6 +179,7 @@ impl DiskReport {
             uncompared: false,
             readable: false,
             full: false,
+            removed: false,
             orphans: None,
             engine: String::new(),
             shards: 0,

@@ -473,6 +473,7 @@ fn messages_of_the_shard_service() {
         uncompared: false,
         readable: false,
         full: false,
+        removed: false,
         orphans: None,
         engine: "io_uring".into(),
         shards: 10,

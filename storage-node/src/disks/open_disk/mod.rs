@@ -258,6 +258,7 @@ impl DiskHandle {
             uncompared: answers && !open_disk.reconciliation.is_reported(),
             readable: answers && !serves && !open_disk.is_retired(),
             full: serves && state.store.is_full(),
+            removed: false,
             state: condition,
             shards: state.store.shard_count(),
             used: state.store.used(),

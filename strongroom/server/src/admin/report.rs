@@ -184,6 +184,18 @@ impl Report {
         status.refused = self.upload_refusal(table.as_ref(), set, &status.classes, all_disks);
         status.health = health;
         status.all_disks = others;
+        if let Some(table) = &table {
+            for report in status
+                .disks
+                .iter_mut()
+                .chain(status.all_disks.iter_mut().flatten())
+            {
+                let listed = table
+                    .disks
+                    .binary_search_by_key(&report.disk, |disk| disk.id);
+                report.removed = listed.is_err();
+            }
+        }
         if let Some(keeper) = &sources.keeper {
             status.upkeep = keeper.totals().into();
         }
