@@ -171,9 +171,10 @@ impl WireLink {
         let Ok(answer) = tokio::time::timeout(limit, call).await else {
             return Err(NetworkError::from_string("the peer did not answer in time").into());
         };
+        // `new` would put the name of the error's type into a text that operators read.
         answer.map_err(|error| match error {
-            CallError::NotSent { .. } => RPCError::from(Unreachable::new(&error)),
-            _ => NetworkError::new(&error).into(),
+            CallError::NotSent { .. } => RPCError::from(Unreachable::from_string(error)),
+            _ => NetworkError::from_string(error).into(),
         })
     }
 
