@@ -200,7 +200,9 @@ fn show_request(
             true => {
                 "Both operators approve exactly these object versions. If the other one has asked already, they were others.\n"
             }
-            false => "",
+            false => {
+                "If the other operator has asked already, the reason, the time or what is named was different.\n"
+            }
         };
         return match cluster.json {
             true => write_json(&json!({ "waiting": true, "command": command })),
