@@ -41,7 +41,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_health",
-        "0: nothing is missing; 1: redundancy is reduced; 2: objects cannot be read, uploads are refused, or the state is unknown",
+        "0: nothing is missing; 1: redundancy is reduced, or the checkup has found something; 2: objects cannot be read, uploads are refused, or the state is unknown",
     ),
     (
         "strongroom_usable_bytes",
