@@ -4,7 +4,7 @@
 //! keys, wrapped under the ring key. So that key has to go:
 //!
 //! ```text
-//! delete    after the waiting time: what the operators have named, if anything (`destruction_targets.rs`)
+//! delete    after the waiting time: what the operators have named, if anything (`targets.rs`)
 //! begin     a new ring key becomes due (`registrar/ring_key_rotation.rs`)
 //! replace   each bucket that has lost something gets a new key under it; other keys and rows of users are sealed again
 //! confirm   if there is a recovery key, operators confirm a new one: the present one opens the old ring keys
