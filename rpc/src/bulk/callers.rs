@@ -8,44 +8,42 @@
 use ca::Identity;
 use metrics::{Counter, Gauge, counter, gauge};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use tokio::sync::Notify;
 
 /// With fewer connections, a caller's small reads would often wait behind its uploads.
 const ENOUGH_FOR_A_CALLER: usize = 16;
+/// The standing of a connection that has a request, or is about to bring its first one.
+const BUSY: u64 = u64::MAX - 1;
+/// The standing of a connection that was told to give way.
+const GIVING_WAY: u64 = u64::MAX;
 
+/// A request takes no lock here, unless connections are short.
 pub(super) struct Callers {
     most: usize,
-    state: Mutex<State>,
+    seats: Mutex<HashMap<Identity, Vec<Arc<Standing>>>>,
+    /// These two change only while `seats` is locked. Connections that were told to give way do not count.
+    callers: AtomicUsize,
+    staying: AtomicUsize,
+    /// How often a connection became idle.
+    clock: AtomicU64,
     open: Gauge,
     gave_way: Counter,
 }
 
-#[derive(Default)]
-struct State {
-    /// Without those that were told to give way.
-    open: usize,
-    by_caller: HashMap<Identity, usize>,
-    /// By the order in which they became idle.
-    idle: BTreeMap<u64, Arc<Notify>>,
-    next: u64,
+struct Standing {
+    /// By the `clock`. Or [`BUSY`], or [`GIVING_WAY`].
+    idle_since: AtomicU64,
+    give_way: Notify,
 }
 
 /// One connection. Dropping it says that it is closed.
 pub(super) struct Seat {
     callers: Arc<Callers>,
     caller: Identity,
-    give_way: Arc<Notify>,
-    standing: Mutex<Standing>,
-}
-
-#[derive(Clone, Copy)]
-enum Standing {
-    /// It has a request, or is about to bring its first one.
-    Busy,
-    Idle(u64),
-    GivingWay,
+    standing: Arc<Standing>,
 }
 
 impl Callers {
@@ -53,89 +51,109 @@ impl Callers {
         gauge!("strongroom_shard_connections_limit").set(most as f64);
         Arc::new(Self {
             most,
-            state: Mutex::default(),
+            seats: Mutex::default(),
+            callers: AtomicUsize::new(0),
+            staying: AtomicUsize::new(0),
+            clock: AtomicU64::new(0),
             open: gauge!("strongroom_shard_connections"),
             gave_way: counter!("strongroom_shard_connections_displaced_total"),
         })
     }
 
     pub(super) fn seat(self: &Arc<Self>, caller: Identity) -> Seat {
-        let mut state = self.state.lock();
-        state.open += 1;
-        *state.by_caller.entry(caller.clone()).or_default() += 1;
+        let standing = Arc::new(Standing {
+            idle_since: AtomicU64::new(BUSY),
+            give_way: Notify::new(),
+        });
+        let mut seats = self.seats.lock();
+        let own = seats.entry(caller.clone()).or_default();
+        own.push(Arc::clone(&standing));
+        self.callers.store(seats.len(), SeqCst);
+        self.staying.fetch_add(1, SeqCst);
+        drop(seats);
         self.open.increment(1);
-        self.make_room(&mut state);
+        self.make_room();
         Seat {
             callers: Arc::clone(self),
             caller,
-            give_way: Arc::default(),
-            standing: Mutex::new(Standing::Busy),
+            standing,
         }
     }
 
-    fn make_room(&self, state: &mut State) {
-        if state.open >= self.most - self.most / 8
-            && let Some((_, oldest)) = state.idle.pop_first()
-        {
-            state.open -= 1;
-            oldest.notify_one();
-            self.gave_way.increment(1);
+    fn is_crowded(&self) -> bool {
+        self.staying.load(SeqCst) >= self.most - self.most / 8
+    }
+
+    fn make_room(&self) {
+        if !self.is_crowded() {
+            return;
         }
+        let seats = self.seats.lock();
+        while self.is_crowded() {
+            let all = seats.values().flatten();
+            let idle = all.map(|seat| (seat.idle_since.load(SeqCst), seat));
+            let Some((since @ ..BUSY, oldest)) = idle.min_by_key(|(since, _)| *since) else {
+                return;
+            };
+            // A request may have begun on it meanwhile.
+            if oldest.change(since, GIVING_WAY) {
+                self.staying.fetch_sub(1, SeqCst);
+                oldest.give_way.notify_one();
+                self.gave_way.increment(1);
+                return;
+            }
+        }
+    }
+}
+
+impl Standing {
+    fn change(&self, from: u64, to: u64) -> bool {
+        self.idle_since
+            .compare_exchange(from, to, SeqCst, SeqCst)
+            .is_ok()
     }
 }
 
 impl Seat {
     pub(super) fn begin_request(&self) {
-        self.leave_idle(&mut self.callers.state.lock());
+        if let since @ ..BUSY = self.standing.idle_since.load(SeqCst) {
+            self.standing.change(since, BUSY);
+        }
     }
 
     /// A request has its answer. Returns how many connections its caller may have.
     pub(super) fn end_request(&self) -> usize {
-        let mut state = self.callers.state.lock();
-        let mut standing = self.standing.lock();
-        if let Standing::Busy = *standing {
-            state.next += 1;
-            let number = state.next;
-            state.idle.insert(number, Arc::clone(&self.give_way));
-            *standing = Standing::Idle(number);
-            self.callers.make_room(&mut state);
+        let callers = &self.callers;
+        if self
+            .standing
+            .change(BUSY, callers.clock.fetch_add(1, SeqCst))
+        {
+            callers.make_room();
         }
-        let of_half = self.callers.most / 2 / state.by_caller.len();
+        let of_half = callers.most / 2 / callers.callers.load(SeqCst);
         (of_half / 2).max(of_half.min(ENOUGH_FOR_A_CALLER)).max(1)
     }
 
     /// Waits until the connection is to be closed, after the answer that it may be sending.
     pub(super) async fn displaced(&self) {
-        self.give_way.notified().await;
-    }
-
-    fn leave_idle(&self, state: &mut State) -> Standing {
-        let mut standing = self.standing.lock();
-        if let Standing::Idle(number) = *standing {
-            *standing = match state.idle.remove(&number) {
-                Some(_) => Standing::Busy,
-                None => Standing::GivingWay,
-            };
-        }
-        *standing
+        self.standing.give_way.notified().await;
     }
 }
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let mut state = self.callers.state.lock();
-        if let Standing::Busy = self.leave_idle(&mut state) {
-            state.open -= 1;
+        let callers = &self.callers;
+        let mut seats = callers.seats.lock();
+        if self.standing.idle_since.load(SeqCst) != GIVING_WAY {
+            callers.staying.fetch_sub(1, SeqCst);
         }
-        let left = state
-            .by_caller
-            .get_mut(&self.caller)
-            .expect("it has this one");
-        *left -= 1;
-        if *left == 0 {
-            state.by_caller.remove(&self.caller);
+        let own = seats.get_mut(&self.caller).expect("it has this one");
+        own.retain(|standing| !Arc::ptr_eq(standing, &self.standing));
+        if own.is_empty() {
+            seats.remove(&self.caller);
         }
-        self.callers.open.decrement(1);
+        callers.callers.store(seats.len(), SeqCst);
+        callers.open.decrement(1);
     }
 }
 
@@ -182,10 +200,9 @@ mod tests {
             assert_eq!(displaced(&seats), expected);
         }
         drop(seats);
-        let state = callers.state.lock();
         assert_eq!(
-            (state.open, state.idle.len(), state.by_caller.len()),
-            (0, 0, 0)
+            (callers.staying.load(SeqCst), callers.seats.lock().len()),
+            (0, 0)
         );
     }
 }

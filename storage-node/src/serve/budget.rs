@@ -6,12 +6,16 @@
 //! returns nothing. Therefore a disk gets more only while it holds no more than is free. One that hangs
 //! leaves half to the others, the next one half of that. A healthy disk writes 8 MiB at a time and needs a
 //! few times as much.
+//!
+//! No request takes an exclusive lock of the whole server. A request counts itself as waiting and then looks for memory,
+//! and a reservation frees memory and then looks for waiting requests. Both use `SeqCst`, so no wake-up is lost.
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -19,51 +23,58 @@ use types::{ByteCount, DiskId};
 
 /// In a line that moves, a request waits at most this many times as long as in one that stands still.
 const LONGEST_WAIT_FACTOR: u32 = 5;
+/// A client may name disks that do not exist. Beyond this many lines, the unused ones are forgotten.
+const KEPT_LINES: usize = 1024;
 
 /// A limited number of bytes.
 pub(super) struct MemoryBudget {
     shared: Arc<Shared>,
+    lines: RwLock<HashMap<Option<DiskId>, Arc<Line>>>,
     wait: Duration,
 }
 
 struct Shared {
-    state: Mutex<BudgetState>,
+    free: AtomicUsize,
+    /// Requests in all lines.
+    waiting: AtomicUsize,
     freed: Notify,
 }
 
-/// The requests that wait for one disk.
+/// The requests for one disk, or those that count for none.
 #[derive(Default)]
 struct Line {
+    /// Whether it gets nothing while it holds more than is free.
+    is_of_disk: bool,
+    held: AtomicUsize,
+    waiting: AtomicUsize,
     /// Who holds it is the next to get memory.
     front: tokio::sync::Mutex<()>,
-    /// When the last one got memory.
+    /// When the last waiting request got memory.
     moved: Mutex<Option<Instant>>,
 }
 
-struct BudgetState {
-    free: usize,
-    /// Memory of the shards that each disk still has to write.
-    held_by_disk: HashMap<DiskId, usize>,
-    lines: HashMap<Option<DiskId>, Weak<Line>>,
-}
+/// Counts a waiting request until it is dropped.
+struct Waiting<'a>(&'a AtomicUsize);
 
 /// Reserved bytes. They are free again when this is dropped.
 pub(super) struct MemoryReservation {
     shared: Arc<Shared>,
+    line: Arc<Line>,
     bytes: usize,
-    disk: Option<DiskId>,
 }
 
 impl MemoryBudget {
     pub(super) fn new(bytes: ByteCount, wait: Duration) -> Self {
-        let state = Mutex::new(BudgetState {
-            free: bytes.as_usize(),
-            held_by_disk: HashMap::new(),
-            lines: HashMap::new(),
+        let shared = Arc::new(Shared {
+            free: AtomicUsize::new(bytes.as_usize()),
+            waiting: AtomicUsize::new(0),
+            freed: Notify::new(),
         });
-        let freed = Notify::new();
-        let shared = Arc::new(Shared { state, freed });
-        Self { shared, wait }
+        Self {
+            shared,
+            lines: RwLock::default(),
+            wait,
+        }
     }
 
     /// Reserves memory, or returns `None` after the wait. `disk` is the disk that will store the bytes; while it
@@ -73,24 +84,18 @@ impl MemoryBudget {
         bytes: usize,
         disk: Option<DiskId>,
     ) -> Option<MemoryReservation> {
-        let line = {
-            let mut state = self.shared.state.lock();
-            state.lines.retain(|_, line| line.strong_count() > 0);
-            if !state.lines.contains_key(&disk)
-                && let Some(reservation) = self.take(&mut state, bytes, disk)
-            {
-                return Some(reservation);
-            }
-            let known = state.lines.entry(disk).or_default();
-            let line: Arc<Line> = known.upgrade().unwrap_or_default();
-            *known = Arc::downgrade(&line);
-            line
-        };
+        let line = self.line(disk);
+        if line.waiting.load(SeqCst) == 0
+            && let Some(reservation) = self.take(&line, bytes)
+        {
+            return Some(reservation);
+        }
+        let _waiting = [&line.waiting, &self.shared.waiting].map(Waiting::new);
         let mut in_turn = pin!(async {
             let _first = line.front.lock().await;
             loop {
                 let freed = self.shared.freed.notified();
-                if let Some(reservation) = self.take(&mut self.shared.state.lock(), bytes, disk) {
+                if let Some(reservation) = self.take(&line, bytes) {
                     *line.moved.lock() = Some(Instant::now());
                     return reservation;
                 }
@@ -111,42 +116,57 @@ impl MemoryBudget {
         }
     }
 
-    fn take(
-        &self,
-        state: &mut BudgetState,
-        bytes: usize,
-        disk: Option<DiskId>,
-    ) -> Option<MemoryReservation> {
-        let free = state.free;
-        let left = free.checked_sub(bytes)?;
-        if let Some(disk) = disk {
-            // A client may name disks that do not exist. Their entries are removed.
-            state.held_by_disk.retain(|_, held| *held > 0);
-            let held = state.held_by_disk.entry(disk).or_default();
-            if *held > free {
-                return None;
-            }
-            *held += bytes;
+    fn line(&self, disk: Option<DiskId>) -> Arc<Line> {
+        if let Some(line) = self.lines.read().get(&disk) {
+            return Arc::clone(line);
         }
-        state.free = left;
+        let mut lines = self.lines.write();
+        if lines.len() >= KEPT_LINES {
+            lines.retain(|_, line| Arc::strong_count(line) > 1);
+        }
+        let new = || Line {
+            is_of_disk: disk.is_some(),
+            ..Line::default()
+        };
+        Arc::clone(lines.entry(disk).or_insert_with(|| Arc::new(new())))
+    }
+
+    fn take(&self, line: &Arc<Line>, bytes: usize) -> Option<MemoryReservation> {
+        let without = |free: usize| {
+            let is_over_share = line.is_of_disk && line.held.load(SeqCst) > free;
+            free.checked_sub(bytes).filter(|_| !is_over_share)
+        };
+        self.shared
+            .free
+            .fetch_update(SeqCst, SeqCst, without)
+            .ok()?;
+        line.held.fetch_add(bytes, SeqCst);
         Some(MemoryReservation {
             shared: Arc::clone(&self.shared),
+            line: Arc::clone(line),
             bytes,
-            disk,
         })
+    }
+}
+
+impl<'a> Waiting<'a> {
+    fn new(count: &'a AtomicUsize) -> Self {
+        count.fetch_add(1, SeqCst);
+        Self(count)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, SeqCst);
     }
 }
 
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
-        let mut state = self.shared.state.lock();
-        state.free += self.bytes;
-        if let Some(disk) = self.disk
-            && let Some(held) = state.held_by_disk.get_mut(&disk)
-        {
-            *held -= self.bytes;
-        }
-        if !state.lines.is_empty() {
+        self.line.held.fetch_sub(self.bytes, SeqCst);
+        self.shared.free.fetch_add(self.bytes, SeqCst);
+        if self.shared.waiting.load(SeqCst) > 0 {
             self.shared.freed.notify_waiters();
         }
     }
@@ -183,7 +203,7 @@ mod tests {
         bytes: usize,
         disk: Option<DiskId>,
     ) -> Option<MemoryReservation> {
-        budget.take(&mut budget.shared.state.lock(), bytes, disk)
+        budget.take(&budget.line(disk), bytes)
     }
 
     /// A later request does not pass one that waits for the same disk. A disk that hangs delays no other.
