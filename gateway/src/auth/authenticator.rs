@@ -110,7 +110,7 @@ struct CacheEntries {
 }
 
 /// The last lookup of one key. Locked during a lookup, so that only one request does it.
-type CacheEntry = tokio::sync::Mutex<Option<CachedLookup>>;
+type CacheEntry = tokio::sync::RwLock<Option<CachedLookup>>;
 
 #[derive(Clone)]
 struct CachedLookup {
@@ -213,7 +213,7 @@ impl CredentialCache {
             return compare(&known, token);
         }
         let entry = self.entry(id, Instant::now());
-        let mut cached = entry.lock().await;
+        let mut cached = entry.write().await;
         if let Some(known) = self.tokens.of(id) {
             return compare(&known, token);
         }
@@ -241,7 +241,13 @@ impl CredentialCache {
         }
         let arrived = Instant::now();
         let entry = self.entry(id, arrived);
-        let mut cached = entry.lock().await;
+        // The requests of one key would otherwise pass one after the other.
+        if let Some(known) = &*entry.read().await
+            && known.is_fresh_for(arrived, Instant::now())
+        {
+            return known.outcome.clone().into_result();
+        }
+        let mut cached = entry.write().await;
         let outcome = match &*cached {
             Some(known) if known.is_fresh_for(arrived, Instant::now()) => known.outcome.clone(),
             _ => {
@@ -322,7 +328,7 @@ impl CacheEntries {
 
 fn is_wanted(entry: &Arc<CacheEntry>, now: Instant) -> bool {
     let is_fresh = |entry: &CacheEntry| {
-        let cached = entry.try_lock();
+        let cached = entry.try_read();
         cached.is_ok_and(|cached| {
             cached
                 .as_ref()

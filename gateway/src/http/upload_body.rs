@@ -36,6 +36,8 @@ pub(crate) struct UploadBody {
     /// `Plain` once the body has ended and was checked.
     encoding: BodyEncoding,
     coalescer: Coalescer,
+    /// Looked up at the first byte, and not for each piece.
+    received: Option<metrics::Counter>,
 }
 
 impl BodyEncoding {
@@ -64,6 +66,7 @@ impl UploadBody {
             pace: MinThroughput::new(limits.idle_timeout, limits.progress_bytes),
             encoding,
             coalescer: Coalescer::default(),
+            received: None,
         }
     }
 
@@ -79,7 +82,9 @@ impl UploadBody {
             .map(|frame| frame.into_data().unwrap_or_default());
         if let Some(data) = &data {
             self.pace.record_progress(ByteCount::of(data));
-            metrics::counter!("strongroom_gateway_received_bytes_total")
+            let counter = || metrics::counter!("strongroom_gateway_received_bytes_total");
+            self.received
+                .get_or_insert_with(counter)
                 .increment(data.len() as u64);
         }
         Poll::Ready(Ok(data))
