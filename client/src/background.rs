@@ -45,10 +45,11 @@ pub(crate) async fn run_renewer(context: Arc<ClientContext>, stop: watch::Receiv
     until_stopped(stop, work).await;
 }
 
-/// Fetches what runs low: as soon as something does, and from time to time.
+/// Fetches what runs low: as soon as something does, and from time to time. Reports the size of the read cache as often.
 pub(crate) async fn run_stocker(context: Arc<ClientContext>, stop: watch::Receiver<bool>) {
     let work = async {
         loop {
+            context.read_cache.report_size();
             if let Err(error) = restock(&context).await {
                 tracing::debug!(%error, "could not stock up");
                 sleep(FAILURE_PAUSE).await;

@@ -26,6 +26,7 @@
 use crate::fair::semaphore::{FairSemaphore, Limits};
 use crate::fair::share::Share;
 use futures::future::{Either, select};
+use machine::Machine;
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -108,7 +109,7 @@ struct Lane {
 
 impl BufferBudget {
     /// A budget of `total` bytes, in which a wait ends if nobody is served for `timeout`.
-    pub(crate) fn new(total: ByteCount, timeout: Duration) -> Self {
+    pub(crate) fn new(total: ByteCount, timeout: Duration, machine: Machine) -> Self {
         let total = total.as_usize();
         let reserve = total / RESERVE_PART;
         let reads = (total - reserve) / READS_PART;
@@ -118,17 +119,17 @@ impl BufferBudget {
         let rescue = reserve - finishing;
         let sending = MIN_SENDING_BYTES.max(total / SENDING_PART);
         Self {
-            common: Lane::new(common, common / EXPRESS_PART),
-            finishing: Lane::new(finishing, 0),
-            reads: Lane::new(reads, reads / EXPRESS_PART),
-            rescue: Lane::new(rescue, 0),
+            common: Lane::new(common, common / EXPRESS_PART, machine),
+            finishing: Lane::new(finishing, 0, machine),
+            reads: Lane::new(reads, reads / EXPRESS_PART, machine),
+            rescue: Lane::new(rescue, 0, machine),
             entrance: FairSemaphore::new(Limits {
                 regular: 0,
                 express: 0,
                 modest: 0,
                 oversized: true,
             }),
-            sending: Lane::new(sending, sending / EXPRESS_PART),
+            sending: Lane::new(sending, sending / EXPRESS_PART, machine),
             stalled: AtomicUsize::new(0),
             timeout,
         }
@@ -284,14 +285,15 @@ impl BufferBudget {
 }
 
 impl Lane {
-    fn new(total: usize, express: usize) -> Self {
+    fn new(total: usize, express: usize, machine: Machine) -> Self {
         let most = total - express;
-        let bytes = FairSemaphore::new(Limits {
+        let limits = Limits {
             regular: most,
             express,
             modest: total / MODEST_PART,
             oversized: false,
-        });
+        };
+        let bytes = FairSemaphore::for_all_cores(limits, machine);
         Self { bytes, total, most }
     }
 
@@ -334,7 +336,11 @@ mod tests {
     use futures::FutureExt;
 
     fn budget(total: u64) -> BufferBudget {
-        BufferBudget::new(ByteCount::new(total), Duration::from_secs(5))
+        BufferBudget::new(
+            ByteCount::new(total),
+            Duration::from_secs(5),
+            Machine::SMALLEST,
+        )
     }
 
     /// A small reservation does not overtake a large one that waits.

@@ -9,15 +9,19 @@
 //! those for which no room is left.
 
 use bytes::Bytes;
+use machine::{Machine, Stripe, Striped};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
+use std::sync::LazyLock;
 use types::block::SEGMENT_BYTES;
 
-/// Idle buffers for decrypted segments.
-static SEGMENT_POOL: BufferPool = BufferPool::new(16 << 20);
-/// Idle buffers for chunks on their way to disks: a chunk of the usual profile for each of 16 uploads.
-static CHUNK_POOL: BufferPool = BufferPool::new(100 << 20);
+/// Idle buffers for decrypted segments: a pool for every two cores.
+static SEGMENT_POOLS: LazyLock<Striped<BufferPool>> =
+    LazyLock::new(|| Striped::new(Machine::this().units(), || BufferPool::new(16 << 20)));
+/// Idle buffers for chunks on their way to disks: for every two cores, a chunk of the usual profile for each of 16 uploads.
+static CHUNK_POOL: LazyLock<BufferPool> =
+    LazyLock::new(|| BufferPool::new(Machine::this().scaled(100 << 20)));
 /// Smaller buffers are not worth keeping.
 const MIN_POOLED_CHUNK_BYTES: usize = 1 << 20;
 
@@ -82,16 +86,14 @@ impl PooledBuffers {
 }
 
 /// A buffer for the plaintext of one segment.
-pub(crate) struct SegmentBuffer(Vec<u8>);
+pub(crate) struct SegmentBuffer(Vec<u8>, Stripe);
 
 impl SegmentBuffer {
     /// A buffer with the bytes of an earlier segment. The caller overwrites all of them.
     pub(crate) fn take_uncleared() -> Self {
-        Self(
-            SEGMENT_POOL
-                .take(SEGMENT_BYTES, usize::MAX)
-                .unwrap_or_else(|| vec![0; SEGMENT_BYTES]),
-        )
+        let stripe = SEGMENT_POOLS.of_thread();
+        let recycled = SEGMENT_POOLS[stripe].take(SEGMENT_BYTES, usize::MAX);
+        Self(recycled.unwrap_or_else(|| vec![0; SEGMENT_BYTES]), stripe)
     }
 
     /// For the segment to be decrypted into.
@@ -113,7 +115,7 @@ impl AsRef<[u8]> for SegmentBuffer {
 
 impl Drop for SegmentBuffer {
     fn drop(&mut self) {
-        SEGMENT_POOL.keep(std::mem::take(&mut self.0));
+        SEGMENT_POOLS[self.1].keep(std::mem::take(&mut self.0));
     }
 }
 
@@ -184,7 +186,8 @@ mod tests {
     /// Method: use more segments than the pool keeps, fill each with its number, drop some early.
     #[test]
     fn buffers_in_use_are_not_overwritten() {
-        let most = SEGMENT_POOL.most / SEGMENT_BYTES;
+        let pool = &SEGMENT_POOLS[SEGMENT_POOLS.of_thread()];
+        let most = pool.most / SEGMENT_BYTES;
         let mut held = Vec::new();
         for number in 0..3 * most {
             let byte = u8::try_from(number % 251).unwrap();
@@ -199,8 +202,8 @@ mod tests {
         for (byte, bytes) in held {
             assert!(bytes.iter().all(|one| *one == byte));
         }
-        let kept = SEGMENT_POOL.kept.lock();
-        assert!(kept.bytes <= SEGMENT_POOL.most && kept.bytes >= SEGMENT_BYTES);
+        let kept = pool.kept.lock();
+        assert!(kept.bytes <= pool.most && kept.bytes >= SEGMENT_BYTES);
     }
 
     /// Idle buffers, and the unused end of a buffer that is taken, hold no more than the budget has to spare.

@@ -1,5 +1,6 @@
 //! The configuration of a client.
 
+use machine::Machine;
 use seal::Provider;
 use std::fmt;
 use std::sync::Arc;
@@ -12,6 +13,8 @@ use types::size::{ByteCount, MIB};
 pub struct ClientConfig {
     /// The gateway that this client belongs to.
     pub node: NodeId,
+    /// The limits that have no field here follow its size.
+    pub machine: Machine,
     /// All memory for the bytes of objects. Uploads use up to 9/16 of it. That must be enough for a few chunks of the
     /// largest profile, parity included: 64 MiB is little.
     pub memory: ByteCount,
@@ -89,10 +92,11 @@ impl fmt::Debug for RandomSource {
 }
 
 impl ClientConfig {
-    /// Defaults: 512 MiB in all, no cache, 24 MiB for each download, 10 s for each wait, 200 ms grace, AWS-LC on threads.
+    /// Defaults: the smallest machine, 512 MiB in all, no cache, 24 MiB for each download, 10 s for each wait, 200 ms grace, AWS-LC on threads.
     pub fn new(node: NodeId) -> Self {
         Self {
             node,
+            machine: Machine::SMALLEST,
             memory: ByteCount::new(512 * MIB),
             read_cache: ByteCount::new(0),
             read_ahead_limit: ByteCount::new(24 * MIB),

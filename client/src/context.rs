@@ -18,7 +18,7 @@ use crate::session::lookup_batcher::LookupBatcher;
 use crate::session::named_keys::NamedKeyCache;
 use crate::session::recalled_buckets::BucketMemory;
 use erasure::ErasureCoder;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -33,7 +33,7 @@ use types::wire::{MetadataService, ShardStore};
 
 /// This many commands keep the metadata service busy. Further ones wait here, in fair order.
 const COMMAND_TURNS: usize = 256;
-/// The same for lookups: enough for all shared calls in flight, and for those that follow them.
+/// The same for lookups, on the smallest machine: enough for all shared calls in flight, and for those that follow them.
 const LOOKUP_TURNS: usize = 512;
 /// Without a turn after this time, a call is made all the same: the service is away, and the call has its own timeout.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,7 +57,7 @@ pub(crate) struct ClientContext {
     pub(crate) feature_level: AtomicU32,
     lookup_turns: FairTurns,
     command_turns: FairTurns,
-    coders: Mutex<HashMap<Profile, Arc<ErasureCoder>>>,
+    coders: RwLock<HashMap<Profile, Arc<ErasureCoder>>>,
 }
 
 impl ClientContext {
@@ -66,21 +66,22 @@ impl ClientContext {
         metadata: Arc<dyn MetadataService>,
         shards: Arc<dyn ShardStore>,
     ) -> Self {
-        let lookups = LookupBatcher::new(Arc::clone(&metadata));
+        let machine = config.machine;
+        let lookups = LookupBatcher::new(Arc::clone(&metadata), machine);
         let metadata = MetadataCaller::new(metadata, config.metadata_timeout);
         Self {
             sessions: SessionManager::new(metadata.clone(), config.node, config.issued_keys_last),
             groups: PlacementCache::new(metadata.clone()),
-            budget: BufferBudget::new(config.memory, config.memory_timeout),
-            queues: DiskQueues::new(config.balancing),
+            budget: BufferBudget::new(config.memory, config.memory_timeout, machine),
+            queues: DiskQueues::new(config.balancing, machine),
             hedges: HedgeBudget::default(),
-            reads_in_flight: ReadsInFlight::default(),
+            reads_in_flight: ReadsInFlight::new(machine),
             named_keys: NamedKeyCache::default(),
             read_cache: ReadCache::new(config.read_cache),
             feature_level: AtomicU32::new(0),
-            lookup_turns: FairTurns::new(LOOKUP_TURNS),
+            lookup_turns: FairTurns::scaled(LOOKUP_TURNS, machine),
             command_turns: FairTurns::new(COMMAND_TURNS),
-            coders: Mutex::default(),
+            coders: RwLock::default(),
             lookups,
             bucket_lookups: BucketLookups::default(),
             bucket_memory: BucketMemory::default(),
@@ -92,7 +93,10 @@ impl ClientContext {
 
     /// The coder of a profile. It is created once.
     pub(crate) fn coder(&self, profile: Profile) -> Arc<ErasureCoder> {
-        let mut coders = self.coders.lock();
+        if let Some(coder) = self.coders.read().get(&profile) {
+            return Arc::clone(coder);
+        }
+        let mut coders = self.coders.write();
         let coder = coders
             .entry(profile)
             .or_insert_with(|| Arc::new(ErasureCoder::new(profile)));

@@ -8,13 +8,15 @@
 
 use crate::pool::Pool;
 use bytes::Bytes;
+use machine::{Machine, Stripe, Striped};
 use std::fmt;
 use std::ops::{Deref, DerefMut};
+use std::sync::LazyLock;
 
 /// Alignment of every offset, length and buffer.
 pub const BLOCK: usize = 4096;
 
-/// Limit of the idle memory in the pool.
+/// Limit of the idle memory in each pool.
 const POOL_BYTES: usize = 64 << 20;
 
 /// Aligned memory of a whole number of blocks.
@@ -23,6 +25,8 @@ pub struct Buffer {
     blocks: Vec<AlignedBlock>,
     /// In blocks.
     length: usize,
+    /// The pool that it returns to.
+    stripe: Stripe,
 }
 
 #[derive(Clone, Copy)]
@@ -51,10 +55,15 @@ impl Buffer {
     pub fn recycled(length: usize) -> Self {
         let length = length.div_ceil(BLOCK);
         let class = size_class(length);
-        let blocks = POOL
+        let stripe = POOLS.of_thread();
+        let blocks = POOLS[stripe]
             .take(class)
             .unwrap_or_else(|| vec![AlignedBlock([0; BLOCK]); class]);
-        Self { blocks, length }
+        Self {
+            blocks,
+            length,
+            stripe,
+        }
     }
 
     /// Converts the buffer without copying it.
@@ -97,7 +106,7 @@ impl Drop for Buffer {
     fn drop(&mut self) {
         let blocks = std::mem::take(&mut self.blocks);
         if !blocks.is_empty() {
-            let _freed_if_full = POOL.give(blocks.len(), blocks);
+            let _freed_if_full = POOLS[self.stripe].give(blocks.len(), blocks);
         }
     }
 }
@@ -112,11 +121,12 @@ fn size_class(blocks: usize) -> usize {
 /// Frees the idle memory that no buffer needed since the last call. Called about once a second, it leaves what the load
 /// of the last seconds needs, and nothing in an idle process.
 pub fn free_idle_buffers() {
-    drop(POOL.unused());
+    POOLS.iter().for_each(|pool| drop(pool.unused()));
 }
 
-/// Sizes are in blocks.
-static POOL: Pool<Vec<AlignedBlock>> = Pool::new(POOL_BYTES / BLOCK);
+/// One for every two cores. Sizes are in blocks.
+static POOLS: LazyLock<Striped<Pool<Vec<AlignedBlock>>>> =
+    LazyLock::new(|| Striped::new(Machine::this().units(), || Pool::new(POOL_BYTES / BLOCK)));
 
 #[cfg(test)]
 mod tests {

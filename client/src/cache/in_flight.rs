@@ -6,6 +6,7 @@
 
 use crate::cache::read_cache::CachedRead;
 use bytes::Bytes;
+use machine::{Machine, Striped};
 use parking_lot::Mutex;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
@@ -13,23 +14,29 @@ use tokio::sync::oneshot;
 
 type Follower = oneshot::Sender<VecDeque<Bytes>>;
 
-#[derive(Default)]
-pub(crate) struct ReadsInFlight(Mutex<HashMap<CachedRead, Vec<Follower>>>);
+type Reads = Mutex<HashMap<CachedRead, Vec<Follower>>>;
+
+pub(crate) struct ReadsInFlight(Striped<Reads>);
 
 /// The duty to read. Dropping it tells those who wait that it brings no blocks.
 pub(crate) struct Claim<'a> {
-    reads: &'a ReadsInFlight,
+    reads: &'a Reads,
     /// `None` after it has ended.
     read: Option<CachedRead>,
 }
 
 impl ReadsInFlight {
+    pub(crate) fn new(machine: Machine) -> Self {
+        Self(Striped::new(machine.cores, Reads::default))
+    }
+
     /// Claims a read. If somebody else has, returns where its blocks will arrive.
     pub(crate) fn claim(
         &self,
         read: CachedRead,
     ) -> Result<Claim<'_>, oneshot::Receiver<VecDeque<Bytes>>> {
-        match self.0.lock().entry(read) {
+        let reads = &self.0[self.0.of_key(&read)];
+        match reads.lock().entry(read) {
             Entry::Occupied(mut running) => {
                 let (follower, blocks) = oneshot::channel();
                 running.get_mut().push(follower);
@@ -38,7 +45,7 @@ impl ReadsInFlight {
             Entry::Vacant(free) => {
                 free.insert(Vec::new());
                 Ok(Claim {
-                    reads: self,
+                    reads,
                     read: Some(read),
                 })
             }
@@ -57,7 +64,7 @@ impl Claim<'_> {
         let followers = self
             .read
             .take()
-            .and_then(|read| self.reads.0.lock().remove(&read));
+            .and_then(|read| self.reads.lock().remove(&read));
         followers.unwrap_or_default()
     }
 }

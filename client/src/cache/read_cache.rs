@@ -11,6 +11,7 @@
 //! `quick_cache` keeps what is used again, however much is read once meanwhile.
 
 use bytes::Bytes;
+use metrics::{Counter, counter, gauge};
 use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};
 use std::collections::VecDeque;
@@ -44,14 +45,22 @@ impl Weighter<CachedRead, Blocks> for BlockWeighter {
 }
 
 /// The cache of one gateway.
-pub(crate) struct ReadCache(Option<Cache<CachedRead, Blocks, BlockWeighter, RandomState>>);
+pub(crate) struct ReadCache {
+    cache: Option<Cache<CachedRead, Blocks, BlockWeighter, RandomState>>,
+    hits: Counter,
+    misses: Counter,
+}
 
 impl ReadCache {
     /// A cache that takes at most this much memory. With 0, it keeps nothing.
     pub(crate) fn new(size: ByteCount) -> Self {
         let size = size.get();
         if size == 0 {
-            return Self(None);
+            return Self {
+                cache: None,
+                hits: Counter::noop(),
+                misses: Counter::noop(),
+            };
         }
         let items = usize::try_from(size / USUAL_BYTES).unwrap_or(usize::MAX);
         let options = OptionsBuilder::new()
@@ -60,31 +69,29 @@ impl ReadCache {
             .build()
             .expect("both capacities are set");
         let (weighter, hasher) = (BlockWeighter, RandomState::new());
-        Self(Some(Cache::with_options(
-            options,
-            weighter,
-            hasher,
-            quick_cache::sync::DefaultLifecycle::default(),
-        )))
+        let lifecycle = quick_cache::sync::DefaultLifecycle::default();
+        let reads = |outcome| counter!("strongroom_gateway_read_cache_total", "outcome" => outcome);
+        Self {
+            cache: Some(Cache::with_options(options, weighter, hasher, lifecycle)),
+            hits: reads("hit"),
+            misses: reads("miss"),
+        }
     }
 
     pub(crate) fn contains(&self, read: &CachedRead) -> bool {
-        self.0
+        self.cache
             .as_ref()
             .is_some_and(|cache| cache.contains_key(read))
     }
 
     /// Counts a read that goes to disks.
     pub(crate) fn record_miss(&self) {
-        if self.0.is_some() {
-            metrics::counter!("strongroom_gateway_read_cache_total", "outcome" => "miss")
-                .increment(1);
-        }
+        self.misses.increment(1);
     }
 
     /// A small sample may lie across two blocks, which its neighbours have brought one by one. So such blocks count too.
     pub(crate) fn get(&self, read: &CachedRead) -> Option<VecDeque<Bytes>> {
-        let cache = self.0.as_ref()?;
+        let cache = self.cache.as_ref()?;
         let single = |first_block| {
             let one = CachedRead {
                 first_block,
@@ -100,20 +107,26 @@ impl ReadCache {
                 .map(single)
                 .collect::<Option<_>>()?,
         };
-        metrics::counter!("strongroom_gateway_read_cache_total", "outcome" => "hit").increment(1);
+        self.hits.increment(1);
         Some(blocks)
     }
 
     pub(crate) fn insert(&self, read: CachedRead, blocks: &VecDeque<Bytes>) {
-        if let Some(cache) = &self.0 {
+        if let Some(cache) = &self.cache {
             cache.insert(read, blocks.iter().cloned().collect());
-            metrics::gauge!("strongroom_gateway_read_cache_bytes").set(cache.weight() as f64);
+        }
+    }
+
+    /// Updates the metric of its size. That takes the lock of each part of the cache, so no read does it.
+    pub(crate) fn report_size(&self) {
+        if let Some(cache) = &self.cache {
+            gauge!("strongroom_gateway_read_cache_bytes").set(cache.weight() as f64);
         }
     }
 
     /// Forgets everything of a shard, because one of its blocks is damaged.
     pub(crate) fn forget(&self, read: &CachedRead) {
-        if let Some(cache) = &self.0 {
+        if let Some(cache) = &self.cache {
             cache.retain(|kept, _| kept.shard != read.shard);
         }
     }
@@ -162,7 +175,7 @@ mod tests {
         assert!(kept >= 450, "{kept} of 500 are left");
         assert!(
             cache
-                .0
+                .cache
                 .as_ref()
                 .is_some_and(|cache| cache.weight() <= 1000 * entry)
         );

@@ -5,14 +5,17 @@
 //! users pass one more window, which is common to all disks. It shrinks until the processors have a little time to spare.
 //! Without a modest user, or with idle processors, it holds nobody back.
 
+use crate::fair::last_time::LastTime;
 use crate::fair::processors::PERIOD;
 use crate::fair::semaphore::{FairSemaphore, Limits, Permit};
 use crate::fair::share::Share;
+use machine::Machine;
 use parking_lot::Mutex;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// A user is heavy while it wants more than this from the disks at once.
 const HEAVY_BYTES: usize = 3 << 20;
@@ -29,21 +32,18 @@ const UNLIMITED: usize = usize::MAX / 4;
 pub(crate) struct Headroom {
     window: FairSemaphore,
     least: usize,
-    state: Mutex<State>,
-}
-
-struct State {
     /// The last modest user who made a request, and when.
-    modest: Option<(u64, Instant)>,
-    limit: usize,
-    adjusted: Instant,
+    modest_user: AtomicU64,
+    modest_request: LastTime,
+    limit: Mutex<usize>,
+    adjusted: LastTime,
 }
 
 /// What one user wants from the disks.
 #[derive(Debug, Default)]
 pub(super) struct Load {
-    bytes: usize,
-    was_heavy: Option<Instant>,
+    bytes: AtomicUsize,
+    was_heavy: LastTime,
 }
 
 /// Bytes that count towards a user's load until this is dropped.
@@ -56,27 +56,30 @@ pub(crate) struct Wanted {
 pub(crate) struct Admission(Option<Permit>);
 
 impl Headroom {
-    pub(crate) fn new(cores: usize) -> Self {
+    pub(crate) fn new(machine: Machine) -> Self {
+        let limits = Limits {
+            regular: UNLIMITED,
+            express: 0,
+            modest: 0,
+            oversized: true,
+        };
+        let adjusted = LastTime::default();
+        adjusted.set_now();
         Self {
-            window: FairSemaphore::new(Limits {
-                regular: UNLIMITED,
-                express: 0,
-                modest: 0,
-                oversized: true,
-            }),
-            least: cores * BYTES_PER_CORE,
-            state: Mutex::new(State {
-                modest: None,
-                limit: UNLIMITED,
-                adjusted: Instant::now(),
-            }),
+            window: FairSemaphore::for_all_cores(limits, machine),
+            least: machine.cores * BYTES_PER_CORE,
+            modest_user: AtomicU64::new(0),
+            modest_request: LastTime::default(),
+            limit: Mutex::new(UNLIMITED),
+            adjusted,
         }
     }
 
     /// A user has made a request.
     pub(crate) fn note_request(&self, share: &Share) {
-        if !share.load.lock().is_heavy() {
-            self.state.lock().modest = Some((share.user, Instant::now()));
+        if !share.load.is_heavy() {
+            self.modest_user.store(share.user, Relaxed);
+            self.modest_request.set_now();
         }
     }
 
@@ -94,26 +97,27 @@ impl Headroom {
     }
 
     fn must_yield(&self, share: &Share) -> bool {
-        let modest = self.state.lock().modest;
-        modest.is_some_and(|(user, at)| user != share.user && at.elapsed() < LASTS)
-            && share.load.lock().is_heavy()
+        self.modest_user.load(Relaxed) != share.user
+            && self.modest_request.is_within(LASTS)
+            && share.load.is_heavy()
     }
 
     fn adjust(&self, idle_part: impl FnOnce() -> f64) {
-        let mut state = self.state.lock();
-        if state.adjusted.elapsed() < PERIOD {
-            return;
+        let is_due = || !self.adjusted.is_within(PERIOD);
+        if is_due()
+            && let Some(mut limit) = self.limit.try_lock()
+            && is_due()
+        {
+            *limit = if !self.adjusted.is_within(LASTS) {
+                UNLIMITED
+            } else if idle_part() < SPARE {
+                (self.window.used().min(*limit) / 3 * 2).max(self.least)
+            } else {
+                (*limit + *limit / 4).min(UNLIMITED)
+            };
+            self.adjusted.set_now();
+            self.window.set_regular_limit(*limit);
         }
-        let is_new = state.adjusted.elapsed() >= LASTS;
-        state.adjusted = Instant::now();
-        state.limit = if is_new {
-            UNLIMITED
-        } else if idle_part() < SPARE {
-            (state.limit.min(self.window.used()) / 3 * 2).max(self.least)
-        } else {
-            (state.limit + state.limit / 4).min(UNLIMITED)
-        };
-        self.window.set_regular_limit(state.limit);
     }
 }
 
@@ -131,24 +135,23 @@ impl Admission {
 
 impl Load {
     fn is_heavy(&self) -> bool {
-        self.bytes > HEAVY_BYTES || self.was_heavy.is_some_and(|at| at.elapsed() < LASTS)
+        self.bytes.load(Relaxed) > HEAVY_BYTES || self.was_heavy.is_within(LASTS)
     }
 }
 
 impl Wanted {
     pub(crate) fn new(share: Arc<Share>, bytes: usize) -> Self {
-        share.load.lock().bytes += bytes;
+        share.load.bytes.fetch_add(bytes, Relaxed);
         Self { share, bytes }
     }
 }
 
 impl Drop for Wanted {
     fn drop(&mut self) {
-        let mut load = self.share.load.lock();
-        if load.bytes > HEAVY_BYTES {
-            load.was_heavy = Some(Instant::now());
+        let load = &self.share.load;
+        if load.bytes.fetch_sub(self.bytes, Relaxed) > HEAVY_BYTES {
+            load.was_heavy.set_now();
         }
-        load.bytes -= self.bytes;
     }
 }
 
@@ -190,7 +193,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_modest_user_on_busy_processors_holds_others_back() {
-        let (headroom, heavy, modest) = (Headroom::new(2), user(), user());
+        let (headroom, heavy, modest) = (Headroom::new(Machine::SMALLEST), user(), user());
         assert_eq!(in_flight(&headroom, &heavy, &heavy, 0.0).await, 30, "alone");
         assert_eq!(in_flight(&headroom, &heavy, &modest, 0.0).await, 2);
         assert_eq!(in_flight(&headroom, &heavy, &modest, 0.5).await, 30, "idle");
@@ -209,7 +212,7 @@ mod tests {
     /// A disk that hangs must not stop the requests to all others.
     #[tokio::test(start_paused = true)]
     async fn a_request_without_an_answer_leaves_the_window() {
-        let headroom = Headroom::new(1);
+        let headroom = Headroom::new(Machine::SMALLEST);
         headroom.note_request(&user());
         let wanted = Wanted::new(user(), 8 * SHARD);
         let admission = headroom.admit(&wanted, || 0.0).await;

@@ -1,60 +1,50 @@
 //! How much time the processors of this machine have to spare.
 
 use crate::config::Balancing;
+use crate::fair::last_time::LastTime;
+use machine::Usage;
 use parking_lot::Mutex;
-use procfs::{CurrentSI, KernelStats};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// The kernel counts in ticks of 10 ms, so shorter periods would be too coarse.
 pub(super) const PERIOD: Duration = Duration::from_millis(200);
 
 pub(crate) struct Processors {
     balancing: Balancing,
-    last: Mutex<Option<Sample>>,
-}
-
-#[derive(Clone, Copy)]
-struct Sample {
-    at: Instant,
-    idle: u64,
-    busy: u64,
-    idle_part: f64,
+    sampled: LastTime,
+    /// The idle and the busy ticks of the last sample.
+    ticks: Mutex<(u64, u64)>,
+    /// The bits of an `f64`.
+    idle_part: AtomicU64,
 }
 
 impl Processors {
     pub(crate) fn new(balancing: Balancing) -> Self {
         Self {
             balancing,
-            last: Mutex::default(),
+            sampled: LastTime::default(),
+            ticks: Mutex::default(),
+            idle_part: AtomicU64::new(1f64.to_bits()),
         }
     }
 
     /// The part of the last period in which they were idle. 1 where the kernel does not say.
     pub(crate) fn idle_part(&self) -> f64 {
-        if self.balancing == Balancing::Always {
-            return 1.0;
+        let is_due = || self.balancing != Balancing::Always && !self.sampled.is_within(PERIOD);
+        // One thread takes the sample, and the others use the last one meanwhile.
+        if is_due()
+            && let Some(mut before) = self.ticks.try_lock()
+            && is_due()
+        {
+            let (idle, busy) = Usage::idle_and_busy_ticks();
+            let more_idle = idle.saturating_sub(before.0);
+            let more_busy = busy.saturating_sub(before.1);
+            let idle_part = 1.0 - more_busy as f64 / (more_idle + more_busy).max(1) as f64;
+            self.idle_part.store(idle_part.to_bits(), Relaxed);
+            *before = (idle, busy);
+            self.sampled.set_now();
         }
-        let mut last = self.last.lock();
-        if let Some(fresh) = last.filter(|sample| sample.at.elapsed() < PERIOD) {
-            return fresh.idle_part;
-        }
-        let (idle, busy) = KernelStats::current().map_or((0, 0), |stats| {
-            let ticks = stats.total;
-            let interrupts = ticks.irq.unwrap_or(0) + ticks.softirq.unwrap_or(0);
-            let idle = ticks.idle + ticks.iowait.unwrap_or(0);
-            (idle, ticks.user + ticks.nice + ticks.system + interrupts)
-        });
-        let (idle_before, busy_before) = last.map_or((0, 0), |sample| (sample.idle, sample.busy));
-        let [more_idle, more_busy] = [(idle, idle_before), (busy, busy_before)]
-            .map(|(now, before)| now.saturating_sub(before));
-        let idle_part = 1.0 - more_busy as f64 / (more_idle + more_busy).max(1) as f64;
-        *last = Some(Sample {
-            at: Instant::now(),
-            idle,
-            busy,
-            idle_part,
-        });
-        idle_part
+        f64::from_bits(self.idle_part.load(Relaxed))
     }
 }

@@ -39,10 +39,6 @@ impl<T> Default for FairQueue<T> {
 }
 
 impl<T> FairQueue<T> {
-    pub(super) fn is_empty(&self) -> bool {
-        self.tenants.is_empty()
-    }
-
     /// Whether a request of this user waits.
     pub(super) fn has(&self, share: &Share) -> bool {
         self.find(share).is_some()

@@ -3,17 +3,23 @@
 //! Who finds no room waits in a [`FairQueue`]. Even the first in line would have to wait for a large request of somebody
 //! else to end. So there is an *express* part beside the regular one, for users who hold little and do not wait. The two
 //! parts are counted apart, so that express requests cannot starve regular ones.
+//!
+//! While there is room and nobody waits, taking and returning bytes needs no lock that all cores share. No wake-up is lost
+//! by that: a request counts itself as waiting and then looks for room, and a permit makes room and then looks for
+//! waiting requests. Both use `SeqCst`, so at least one of them sees the other.
 
+use crate::fair::holdings::{Holder, Holdings};
 use crate::fair::queue::FairQueue;
 use crate::fair::share::Share;
+use machine::Machine;
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use tokio::sync::oneshot;
 
 /// Clones share the bytes.
 #[derive(Clone)]
-pub(crate) struct FairSemaphore(Arc<Mutex<State>>);
+pub(crate) struct FairSemaphore(Arc<State>);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
@@ -26,19 +32,27 @@ pub(crate) struct Limits {
 }
 
 struct State {
-    limits: Limits,
-    used: Parts,
-    waiting_bytes: usize,
-    /// By user. Those who hold nothing have no entry.
-    held: HashMap<u64, Holding>,
-    queue: FairQueue<(u64, oneshot::Sender<Permit>)>,
-    arrivals: u64,
-    served: u64,
+    regular: Part,
+    express: Part,
+    modest: usize,
+    holdings: Holdings,
+    line: Mutex<Line>,
+    /// These three change only while `line` is locked.
+    waiting: AtomicUsize,
+    waiting_bytes: AtomicUsize,
+    served: AtomicU64,
 }
 
-struct Holding {
-    bytes: usize,
-    weight: f64,
+struct Part {
+    limit: AtomicUsize,
+    used: AtomicUsize,
+    oversized: bool,
+}
+
+#[derive(Default)]
+struct Line {
+    queue: FairQueue<(u64, oneshot::Sender<Permit>)>,
+    arrivals: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,7 +64,7 @@ struct Parts {
 /// Bytes that were handed out. Dropping it returns them.
 pub(crate) struct Permit {
     semaphore: FairSemaphore,
-    user: u64,
+    holder: Holder,
     parts: Parts,
 }
 
@@ -63,39 +77,36 @@ struct Place<'a> {
 }
 
 impl FairSemaphore {
+    /// For something that few requests use at the same moment, such as one disk.
     pub(crate) fn new(limits: Limits) -> Self {
-        Self(Arc::new(Mutex::new(State {
-            limits,
-            used: Parts::default(),
-            waiting_bytes: 0,
-            held: HashMap::new(),
-            queue: FairQueue::default(),
-            arrivals: 0,
-            served: 0,
-        })))
+        Self::for_all_cores(limits, Machine::SMALLEST)
+    }
+
+    /// For something that every request of the process uses.
+    pub(crate) fn for_all_cores(limits: Limits, machine: Machine) -> Self {
+        Self(Arc::new(State {
+            regular: Part::new(limits.regular, limits.oversized),
+            express: Part::new(limits.express, false),
+            modest: limits.modest,
+            holdings: Holdings::new(machine),
+            line: Mutex::default(),
+            waiting: AtomicUsize::new(0),
+            waiting_bytes: AtomicUsize::new(0),
+            served: AtomicU64::new(0),
+        }))
     }
 
     /// Waits for bytes. The wait does not end if they exceed the limits.
     pub(crate) async fn acquire(&self, share: &Arc<Share>, bytes: usize) -> Permit {
-        let (arrival, served) = {
-            let mut state = self.0.lock();
-            if let Some(parts) = state.room_for(share, bytes) {
-                return self.grant(&mut state, share, parts);
-            }
-            share.note_wait();
-            let (serve, served) = oneshot::channel();
-            state.arrivals += 1;
-            state.waiting_bytes += bytes;
-            let arrival = state.arrivals;
-            state.queue.push(share, bytes, (arrival, serve));
-            // It may be its turn at once, and it may fit where the request before it did not.
-            self.serve_waiting(state);
-            (arrival, served)
-        };
+        if let Some(permit) = self.try_acquire(share, bytes) {
+            return permit;
+        }
+        share.note_wait();
+        let (serve, served) = oneshot::channel();
         let mut place = Place {
             semaphore: self,
             share,
-            arrival: Some(arrival),
+            arrival: Some(self.enqueue(share, bytes, serve)),
         };
         let permit = served
             .await
@@ -106,130 +117,133 @@ impl FairSemaphore {
 
     /// Takes bytes if that needs no wait.
     pub(crate) fn try_acquire(&self, share: &Share, bytes: usize) -> Option<Permit> {
-        let mut state = self.0.lock();
-        let parts = state.room_for(share, bytes)?;
-        Some(self.grant(&mut state, share, parts))
+        if !self.has_waiting() && self.0.regular.take(bytes) {
+            return Some(self.grant(share, Parts::regular(bytes)));
+        }
+        if bytes > self.0.modest {
+            return None;
+        }
+        // The lock lasts until the bytes count as the user's, so that two of its requests do not both pass as modest.
+        let line = self.0.line.lock();
+        let is_express = !line.queue.has(share)
+            && self.is_modest_among_others(share, bytes)
+            && self.0.express.take(bytes);
+        is_express.then(|| self.grant(share, Parts::express(bytes)))
     }
 
     /// Takes bytes without waiting: if half of all bytes stay free then, or if the user stays within its part of that half.
     pub(crate) fn try_acquire_spare(&self, share: &Share, bytes: usize) -> Option<Permit> {
-        let mut state = self.0.lock();
-        let half = state.total() / 2;
-        if state.free() < bytes + half && !state.is_within_part(share, bytes, half) {
+        let half = self.total() / 2;
+        if self.free() < bytes + half && !self.0.holdings.is_within_part(share, bytes, half) {
             return None;
         }
-        let parts = state.room_for(share, bytes)?;
-        Some(self.grant(&mut state, share, parts))
+        self.try_acquire(share, bytes)
     }
 
     pub(crate) fn set_regular_limit(&self, bytes: usize) {
-        let mut state = self.0.lock();
-        state.limits.regular = bytes;
-        self.serve_waiting(state);
+        self.0.regular.limit.store(bytes, SeqCst);
+        self.offer_room();
     }
 
     pub(crate) fn used(&self) -> usize {
-        self.0.lock().used.sum()
+        self.0.regular.used.load(SeqCst) + self.0.express.used.load(SeqCst)
     }
 
     /// Bytes that are neither used nor waited for.
     pub(crate) fn free(&self) -> usize {
-        self.0.lock().free()
+        self.total().saturating_sub(self.backlog())
     }
 
     /// Bytes that are used or waited for.
     pub(crate) fn backlog(&self) -> usize {
-        let state = self.0.lock();
-        state.used.sum() + state.waiting_bytes
+        self.used() + self.0.waiting_bytes.load(SeqCst)
     }
 
     pub(crate) fn has_waiting(&self) -> bool {
-        !self.0.lock().queue.is_empty()
+        self.0.waiting.load(SeqCst) > 0
     }
 
     /// How many requests were served from the queue so far.
     pub(crate) fn served(&self) -> u64 {
-        self.0.lock().served
+        self.0.served.load(SeqCst)
     }
 
-    fn grant(&self, state: &mut State, share: &Share, parts: Parts) -> Permit {
-        state.used.regular += parts.regular;
-        state.used.express += parts.express;
-        if parts.sum() > 0 {
-            let weight = share.weight();
-            let holding = state.held.entry(share.user);
-            holding.or_insert(Holding { bytes: 0, weight }).bytes += parts.sum();
-        }
+    fn total(&self) -> usize {
+        self.0.regular.limit.load(SeqCst) + self.0.express.limit.load(SeqCst)
+    }
+
+    fn is_modest_among_others(&self, share: &Share, bytes: usize) -> bool {
+        let held = self.0.holdings.held_by(share);
+        held < self.used() && held + bytes <= self.0.modest
+    }
+
+    /// The bytes are taken from their part already.
+    fn grant(&self, share: &Share, parts: Parts) -> Permit {
         Permit {
             semaphore: self.clone(),
-            user: share.user,
+            holder: self.0.holdings.add(share, parts.sum()),
             parts,
         }
     }
 
-    fn serve_waiting(&self, mut state: MutexGuard<'_, State>) {
+    /// Returns the number of its arrival.
+    fn enqueue(&self, share: &Arc<Share>, bytes: usize, serve: oneshot::Sender<Permit>) -> u64 {
+        let mut line = self.0.line.lock();
+        line.arrivals += 1;
+        let arrival = line.arrivals;
+        line.queue.push(share, bytes, (arrival, serve));
+        self.0.waiting.fetch_add(1, SeqCst);
+        self.0.waiting_bytes.fetch_add(bytes, SeqCst);
+        // It may be its turn at once, and it may fit where the request before it did not.
+        self.serve_waiting(line);
+        arrival
+    }
+
+    fn note_dequeued(&self, bytes: usize) {
+        self.0.waiting.fetch_sub(1, SeqCst);
+        self.0.waiting_bytes.fetch_sub(bytes, SeqCst);
+    }
+
+    fn offer_room(&self) {
+        if self.has_waiting() {
+            self.serve_waiting(self.0.line.lock());
+        }
+    }
+
+    fn serve_waiting(&self, mut line: MutexGuard<'_, Line>) {
         let mut granted = Vec::new();
-        loop {
-            let (limits, used) = (state.limits, state.used);
-            let next = state.queue.pop_if(|bytes| limits.fits_regular(used, bytes));
-            let Some((share, bytes, (_, serve))) = next else {
-                break;
-            };
-            state.waiting_bytes -= bytes;
-            state.served += 1;
-            granted.push((serve, self.grant(&mut state, &share, Parts::regular(bytes))));
+        while let Some((share, bytes, (_, serve))) =
+            line.queue.pop_if(|bytes| self.0.regular.take(bytes))
+        {
+            self.note_dequeued(bytes);
+            self.0.served.fetch_add(1, SeqCst);
+            granted.push((serve, self.grant(&share, Parts::regular(bytes))));
         }
         // A permit that nobody takes any more is dropped, and that needs the lock.
-        drop(state);
+        drop(line);
         for (serve, permit) in granted {
             drop(serve.send(permit));
         }
     }
 }
 
-impl Limits {
-    fn fits_regular(&self, used: Parts, bytes: usize) -> bool {
-        used.regular + bytes <= self.regular || (self.oversized && used.regular == 0)
-    }
-}
-
-impl State {
-    fn total(&self) -> usize {
-        self.limits.regular + self.limits.express
-    }
-
-    fn held_by(&self, share: &Share) -> usize {
-        self.held.get(&share.user).map_or(0, |held| held.bytes)
-    }
-
-    /// Whether a user would hold no more of `whole` than its weight gives it among those who hold something.
-    fn is_within_part(&self, share: &Share, bytes: usize, whole: usize) -> bool {
-        let others = self.held.iter().filter(|(user, _)| **user != share.user);
-        let others: f64 = others.map(|(_, held)| held.weight).sum();
-        let part = share.weight() / (share.weight() + others);
-        (self.held_by(share) + bytes) as f64 <= whole as f64 * part
-    }
-
-    fn free(&self) -> usize {
-        self.total()
-            .saturating_sub(self.used.sum() + self.waiting_bytes)
-    }
-
-    /// Where a request can be served without waiting.
-    fn room_for(&self, share: &Share, bytes: usize) -> Option<Parts> {
-        if self.queue.is_empty() && self.limits.fits_regular(self.used, bytes) {
-            return Some(Parts::regular(bytes));
+impl Part {
+    fn new(limit: usize, oversized: bool) -> Self {
+        Self {
+            limit: AtomicUsize::new(limit),
+            used: AtomicUsize::new(0),
+            oversized,
         }
-        let express = self.used.express + bytes <= self.limits.express;
-        (express && self.is_modest_among_others(share, bytes)).then_some(Parts {
-            regular: 0,
-            express: bytes,
-        })
     }
 
-    fn is_modest_among_others(&self, share: &Share, bytes: usize) -> bool {
-        let held = self.held_by(share);
-        held < self.used.sum() && held + bytes <= self.limits.modest && !self.queue.has(share)
+    /// Takes the bytes if they fit.
+    fn take(&self, bytes: usize) -> bool {
+        let limit = self.limit.load(SeqCst);
+        let with = |used| {
+            let fits = used + bytes <= limit || (self.oversized && used == 0);
+            fits.then_some(used + bytes)
+        };
+        self.used.fetch_update(SeqCst, SeqCst, with).is_ok()
     }
 }
 
@@ -238,6 +252,13 @@ impl Parts {
         Self {
             regular: bytes,
             express: 0,
+        }
+    }
+
+    fn express(bytes: usize) -> Self {
+        Self {
+            regular: 0,
+            express: bytes,
         }
     }
 
@@ -257,12 +278,11 @@ impl Permit {
             Arc::ptr_eq(&self.semaphore.0, &more.semaphore.0),
             "one semaphore"
         );
-        if more.user != self.user && self.bytes() > 0 && more.bytes() > 0 {
-            let held = &mut self.semaphore.0.lock().held;
-            release(held, more.user, more.bytes());
-            held.get_mut(&self.user).expect("it holds some").bytes += more.bytes();
-        } else if self.bytes() == 0 {
-            self.user = more.user;
+        if self.bytes() == 0 {
+            self.holder = more.holder;
+        } else if more.holder != self.holder {
+            let holdings = &self.semaphore.0.holdings;
+            holdings.hand_over(more.holder, self.holder, more.bytes());
         }
         let parts = std::mem::take(&mut more.parts);
         self.parts.regular += parts.regular;
@@ -277,7 +297,7 @@ impl Permit {
         self.parts.regular -= regular;
         Self {
             semaphore: self.semaphore.clone(),
-            user: self.user,
+            holder: self.holder,
             parts: Parts { regular, express },
         }
     }
@@ -288,24 +308,16 @@ impl Permit {
     }
 }
 
-fn release(held: &mut HashMap<u64, Holding>, user: u64, bytes: usize) {
-    let left = &mut held.get_mut(&user).expect("the user holds them").bytes;
-    *left -= bytes;
-    if *left == 0 {
-        held.remove(&user);
-    }
-}
-
 impl Drop for Permit {
     fn drop(&mut self) {
         if self.bytes() == 0 {
             return;
         }
-        let mut state = self.semaphore.0.lock();
-        state.used.regular -= self.parts.regular;
-        state.used.express -= self.parts.express;
-        release(&mut state.held, self.user, self.bytes());
-        self.semaphore.serve_waiting(state);
+        let state = &self.semaphore.0;
+        state.holdings.release(self.holder, self.bytes());
+        state.regular.used.fetch_sub(self.parts.regular, SeqCst);
+        state.express.used.fetch_sub(self.parts.express, SeqCst);
+        self.semaphore.offer_room();
     }
 }
 
@@ -314,10 +326,10 @@ impl Drop for Place<'_> {
         let Some(arrival) = self.arrival else {
             return;
         };
-        let mut state = self.semaphore.0.lock();
-        if let Some((bytes, _)) = state.queue.remove(self.share, |(one, _)| *one == arrival) {
-            state.waiting_bytes -= bytes;
-            self.semaphore.serve_waiting(state);
+        let mut line = self.semaphore.0.line.lock();
+        if let Some((bytes, _)) = line.queue.remove(self.share, |(one, _)| *one == arrival) {
+            self.semaphore.note_dequeued(bytes);
+            self.semaphore.serve_waiting(line);
         }
     }
 }
@@ -335,52 +347,4 @@ impl std::fmt::Debug for Permit {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::FutureExt;
-    use types::TenantId;
-
-    fn semaphore() -> (FairSemaphore, [Arc<Share>; 3]) {
-        let limits = Limits {
-            regular: 100,
-            express: 10,
-            modest: 8,
-            oversized: false,
-        };
-        let users = [(); 3].map(|()| Share::new(TenantId::new(1)));
-        (FairSemaphore::new(limits), users)
-    }
-
-    /// A modest user passes a full queue, but only with a little, and all modest users together with a little more.
-    #[test]
-    fn modest_users_do_not_wait() {
-        let (semaphore, [storm, first, second]) = semaphore();
-        let at_once = |share, bytes| semaphore.acquire(share, bytes).now_or_never();
-        let all = at_once(&storm, 100).unwrap();
-        assert!(at_once(&storm, 1).is_none());
-        let little = at_once(&first, 8).unwrap();
-        assert!(!first.take_waited() && storm.take_waited());
-        assert!(at_once(&first, 1).is_none());
-        assert!(at_once(&second, 3).is_none());
-        assert!(at_once(&second, 2).is_some());
-        drop((all, little));
-        assert_eq!(semaphore.backlog(), 0);
-        assert!(semaphore.0.lock().held.is_empty());
-    }
-
-    /// A request that gives up makes way for the next one, and returns its bytes if it was served meanwhile.
-    #[test]
-    fn giving_up_leaves_nothing() {
-        let (semaphore, [user, ..]) = semaphore();
-        let mut held = semaphore.acquire(&user, 60).now_or_never().unwrap();
-        let mut large = Box::pin(semaphore.acquire(&user, 50));
-        let mut small = Box::pin(semaphore.acquire(&user, 20));
-        assert!(large.as_mut().now_or_never().is_none());
-        assert!(small.as_mut().now_or_never().is_none());
-        drop(large);
-        assert_eq!(semaphore.used(), 80);
-        drop(small);
-        held.shrink_to(10);
-        assert_eq!(semaphore.backlog(), 10);
-    }
-}
+mod tests;

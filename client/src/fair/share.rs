@@ -4,7 +4,6 @@
 //! scope belongs to one common share.
 
 use crate::fair::headroom::Load;
-use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
 use types::TenantId;
@@ -24,7 +23,7 @@ pub struct Share {
     tenant_weight: Weight,
     user_weight: Weight,
     waited: AtomicBool,
-    pub(super) load: Mutex<Load>,
+    pub(super) load: Load,
 }
 
 impl Share {
@@ -37,7 +36,7 @@ impl Share {
             tenant_weight: Weight::default(),
             user_weight: Weight::default(),
             waited: AtomicBool::new(false),
-            load: Mutex::default(),
+            load: Load::default(),
         })
     }
 

@@ -2,6 +2,7 @@
 
 use crate::fair::semaphore::{FairSemaphore, Limits, Permit};
 use crate::fair::share::Share;
+use machine::Machine;
 
 /// For this many turns there is one more, for a user who has none.
 const TURNS_PER_EXPRESS_TURN: usize = 8;
@@ -16,13 +17,21 @@ pub struct Turn {
 }
 
 impl FairTurns {
+    /// So many turns on any machine.
     pub fn new(turns: usize) -> Self {
-        Self(FairSemaphore::new(Limits {
+        Self::scaled(turns, Machine::SMALLEST)
+    }
+
+    /// So many turns on the smallest machine, and more on a larger one.
+    pub fn scaled(turns: usize, machine: Machine) -> Self {
+        let turns = machine.scaled(turns);
+        let limits = Limits {
             regular: turns,
             express: turns / TURNS_PER_EXPRESS_TURN,
             modest: 1,
             oversized: false,
-        }))
+        };
+        Self(FairSemaphore::for_all_cores(limits, machine))
     }
 
     /// Waits for a turn on the current [`Share`].

@@ -4,7 +4,7 @@
 //! group takes a chunk, how long a chunk waits for its last shards, the order of reads, and what is checked before the
 //! first byte of a download. A shard never counts as lost because of it.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -26,7 +26,7 @@ pub(crate) enum DiskUse {
 
 /// The disks that did not serve when they were last needed.
 #[derive(Debug, Default)]
-pub(crate) struct DiskHealth([Mutex<HashMap<DiskId, UnhealthyDisk>>; 2]);
+pub(crate) struct DiskHealth([RwLock<HashMap<DiskId, UnhealthyDisk>>; 2]);
 
 /// A disk that did not serve.
 #[derive(Clone, Copy, Debug)]
@@ -40,8 +40,8 @@ struct UnhealthyDisk {
 }
 
 impl DiskHealth {
-    fn of(&self, purpose: DiskUse) -> MutexGuard<'_, HashMap<DiskId, UnhealthyDisk>> {
-        self.0[purpose as usize].lock()
+    fn of(&self, purpose: DiskUse) -> &RwLock<HashMap<DiskId, UnhealthyDisk>> {
+        &self.0[purpose as usize]
     }
 
     /// Notes that a disk did not serve.
@@ -51,7 +51,7 @@ impl DiskHealth {
             suspect: true,
             filled: false,
         };
-        self.of(purpose).insert(disk, unhealthy);
+        self.of(purpose).write().insert(disk, unhealthy);
     }
 
     /// Notes that a disk has refused a shard because its shards have filled it.
@@ -61,12 +61,13 @@ impl DiskHealth {
             suspect: true,
             filled: true,
         };
-        self.of(DiskUse::Write).insert(disk, filled);
+        self.of(DiskUse::Write).write().insert(disk, filled);
     }
 
     /// Whether that was the disk's last answer.
     pub(crate) fn was_filled(&self, disk: DiskId) -> bool {
         self.of(DiskUse::Write)
+            .read()
             .get(&disk)
             .is_some_and(|unhealthy| unhealthy.filled)
     }
@@ -74,7 +75,7 @@ impl DiskHealth {
     /// Notes that a disk did not answer in time a request that was `sent` then. If it was already unhealthy at that
     /// time, nothing waited for it properly; so this changes nothing, and soon something waits for it again.
     pub(crate) fn mark_late(&self, disk: DiskId, purpose: DiskUse, sent: Instant) {
-        let mut disks = self.of(purpose);
+        let mut disks = self.of(purpose).write();
         let before = disks.get(&disk).copied();
         if before.is_some_and(|before| sent < before.until) {
             return;
@@ -91,15 +92,14 @@ impl DiskHealth {
 
     /// Notes that a disk served.
     pub(crate) fn mark_healthy(&self, disk: DiskId, purpose: DiskUse) {
-        let mut disks = self.of(purpose);
-        if !disks.is_empty() {
-            disks.remove(&disk);
+        if !self.served_last_time(disk, purpose) {
+            self.of(purpose).write().remove(&disk);
         }
     }
 
     /// Whether a disk did not serve a moment ago.
     pub(crate) fn is_unhealthy(&self, disk: DiskId, purpose: DiskUse) -> bool {
-        let disks = self.of(purpose);
+        let disks = self.of(purpose).read();
         disks
             .get(&disk)
             .is_some_and(|unhealthy| Instant::now() < unhealthy.until)
@@ -107,25 +107,25 @@ impl DiskHealth {
 
     /// Whether a disk did not serve when it was last needed, however long ago that was.
     pub(crate) fn is_suspect(&self, disk: DiskId, purpose: DiskUse) -> bool {
-        let disks = self.of(purpose);
+        let disks = self.of(purpose).read();
         disks.get(&disk).is_some_and(|unhealthy| unhealthy.suspect)
     }
 
     /// Whether a disk served in time when it was last needed.
     pub(crate) fn served_last_time(&self, disk: DiskId, purpose: DiskUse) -> bool {
-        !self.of(purpose).contains_key(&disk)
+        !self.of(purpose).read().contains_key(&disk)
     }
 
     /// Whether any disk did not serve a moment ago.
     pub(crate) fn any_unhealthy(&self, purpose: DiskUse) -> bool {
         let now = Instant::now();
-        let disks = self.of(purpose);
+        let disks = self.of(purpose).read();
         disks.values().any(|unhealthy| now < unhealthy.until)
     }
 
     /// The suspect disks of a group, for writes.
     pub(super) fn suspects_of(&self, group: &Group) -> Vec<DiskId> {
-        let disks = self.of(DiskUse::Write);
+        let disks = self.of(DiskUse::Write).read();
         let members = group.members.iter().map(|member| member.disk);
         members
             .filter(|disk| disks.get(disk).is_some_and(|unhealthy| unhealthy.suspect))

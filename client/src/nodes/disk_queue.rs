@@ -22,6 +22,7 @@ use crate::fair::share::{Share, Weight};
 use crate::nodes::disk_health::DiskUse;
 use crate::nodes::disk_timing::{DiskSpeed, DiskTiming, is_slower_than};
 use crate::nodes::latency::{Latencies, MIN_SLOW_AFTER};
+use machine::Machine;
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -73,13 +74,13 @@ struct InFlight<'a> {
 }
 
 impl DiskQueues {
-    pub(crate) fn new(balancing: Balancing) -> Self {
+    pub(crate) fn new(balancing: Balancing, machine: Machine) -> Self {
         Self {
             queues: RwLock::default(),
             latencies: Default::default(),
             gateway_weight: Weight::default(),
             processors: Processors::new(balancing),
-            headroom: Headroom::new(std::thread::available_parallelism().map_or(1, usize::from)),
+            headroom: Headroom::new(machine),
         }
     }
 

@@ -3,7 +3,7 @@
 //! The time counts from sending a request, so it has no wait in this gateway. On a slow link a full shard takes many times
 //! as long as a block, so short and long requests are counted apart.
 
-use parking_lot::Mutex;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 /// A request is slow if it takes this many times as long as three quarters of all requests. One slow disk among six does
@@ -26,57 +26,56 @@ const HALVE_COUNTS_AFTER: u32 = 256;
 
 /// The latency of recent reads, or of recent writes: of the short ones, and of the long ones.
 #[derive(Debug, Default)]
-pub(super) struct Latencies(Mutex<[Histogram; 2]>);
+pub(super) struct Latencies([Histogram; 2]);
 
+/// Number of requests, by the logarithm of their duration. It has no lock, so two threads may halve it at the same
+/// time. That keeps its shape.
 #[derive(Debug, Default)]
-struct Histogram {
-    /// Number of requests, by the logarithm of their duration.
-    taken: [u32; BUCKETS],
-    total: u32,
-}
+struct Histogram([AtomicU32; BUCKETS]);
 
 impl Latencies {
     /// Records a request that a disk answered.
     pub(super) fn record(&self, bytes: usize, took: Duration) {
-        let counts = &mut self.0.lock()[usize::from(bytes > SHORT_BYTES)];
-        counts.taken[bucket(took)] += 1;
-        counts.total += 1;
-        if counts.total >= HALVE_COUNTS_AFTER {
-            for taken in &mut counts.taken {
-                *taken /= 2;
+        let histogram = &self.0[usize::from(bytes > SHORT_BYTES)];
+        histogram.0[bucket(took)].fetch_add(1, Relaxed);
+        if histogram.counts().iter().sum::<u32>() >= HALVE_COUNTS_AFTER {
+            for count in &histogram.0 {
+                let _ = count.fetch_update(Relaxed, Relaxed, |count| Some(count / 2));
             }
-            counts.total = counts.taken.iter().sum();
         }
     }
 
     pub(super) fn usual_for_long(&self) -> Duration {
-        self.0.lock()[1].usual()
+        self.0[1].usual().unwrap_or_default()
     }
 
     pub(super) fn slow_after(&self, bytes: usize) -> Duration {
-        let [short, long] = &*self.0.lock();
-        if short.total + long.total == 0 {
-            return FIRST_SLOW_AFTER;
-        }
-        let usual = match (bytes > SHORT_BYTES, long.total) {
-            (false, _) => short.usual(),
-            (true, 0) => short.usual() * u32::try_from(bytes / SHORT_BYTES).unwrap_or(1),
-            (true, _) => long.usual(),
+        let usual = match (bytes > SHORT_BYTES, self.0.each_ref().map(Histogram::usual)) {
+            (_, [None, None]) => return FIRST_SLOW_AFTER,
+            (false, [short, _]) => short.unwrap_or_default(),
+            (true, [Some(short), None]) => short * u32::try_from(bytes / SHORT_BYTES).unwrap_or(1),
+            (true, [_, Some(long)]) => long,
         };
         (usual * SLOW_FACTOR).clamp(MIN_SLOW_AFTER, MAX_SLOW_AFTER)
     }
 }
 
 impl Histogram {
-    /// The third quartile, rounded up.
-    fn usual(&self) -> Duration {
-        let most = self.total - self.total / 4;
+    fn counts(&self) -> [u32; BUCKETS] {
+        self.0.each_ref().map(|count| count.load(Relaxed))
+    }
+
+    /// The third quartile, rounded up. `None` before the first request.
+    fn usual(&self) -> Option<Duration> {
+        let counts = self.counts();
+        let total: u32 = counts.iter().sum();
+        let most = (total - total / 4).max(1);
         let mut seen = 0;
-        let usual = self.taken.iter().position(|taken| {
-            seen += taken;
+        let usual = counts.iter().position(|count| {
+            seen += count;
             seen >= most
         });
-        Duration::from_micros(1 << usual.unwrap_or(0))
+        Some(Duration::from_micros(1 << usual?))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::nodes::disk_health::{DiskHealth, DiskUse};
 use crate::nodes::group_choice::{GroupCandidate, choose_candidate, random_below};
 use crate::retry::MetadataCaller;
 use erasure::ChunkLayout;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -30,7 +30,7 @@ const CLASS_PROFILES_LAST: Duration = Duration::from_secs(5);
 /// The cached table, and what this gateway noticed about disks and groups.
 pub(crate) struct PlacementCache {
     metadata: MetadataCaller,
-    known: Mutex<Arc<IndexedTable>>,
+    known: RwLock<Arc<IndexedTable>>,
     fetched: Mutex<Option<Instant>>,
     fetching: tokio::sync::Mutex<()>,
     pub(crate) disks: DiskHealth,
@@ -66,7 +66,7 @@ impl PlacementCache {
     pub(crate) fn new(metadata: MetadataCaller) -> Self {
         Self {
             metadata,
-            known: Mutex::default(),
+            known: RwLock::default(),
             fetched: Mutex::default(),
             fetching: tokio::sync::Mutex::default(),
             disks: DiskHealth::default(),
@@ -77,7 +77,7 @@ impl PlacementCache {
 
     /// The table as it is known now. Empty before the first fetch.
     pub(crate) fn table(&self) -> Arc<GroupTable> {
-        Arc::clone(&self.known.lock().table)
+        Arc::clone(&self.known.read().table)
     }
 
     /// A table that was fetched after this call, or one newer than `seen` that another caller fetched.
@@ -97,7 +97,7 @@ impl PlacementCache {
         };
         if let Some(update) = update {
             let newer = IndexedTable::new(update.applied_to(&known));
-            *self.known.lock() = Arc::new(newer);
+            *self.known.write() = Arc::new(newer);
         }
         *self.fetched.lock() = Some(Instant::now());
         Ok(self.table())
@@ -141,7 +141,7 @@ impl PlacementCache {
 
     /// Profiles for chunks while no group of `profile` can take them. The one that tolerates most losses comes first.
     pub(crate) fn fallback_profiles(&self, profile: Profile) -> Vec<Profile> {
-        let known = self.known.lock();
+        let known = self.known.read();
         let fallbacks = known.open.keys().copied();
         let mut fallbacks: Vec<_> = fallbacks
             .filter(|fallback| fallback.is_fallback_for(profile))
@@ -203,7 +203,7 @@ impl PlacementCache {
         tolerable: usize,
         mut random: impl FnMut() -> u64,
     ) -> Option<Group> {
-        let known = Arc::clone(&self.known.lock());
+        let known = Arc::clone(&self.known.read());
         let open = known.untried_groups(profile, tried);
         let group = |at: usize| &known.table.groups[at];
         let most = match self.disks.any_unhealthy(DiskUse::Write) {

@@ -7,11 +7,14 @@
 //!    `--- waits; when a call ends, the next one carries all waiting lookups, up to MAX_LOOKUPS
 //! ```
 //!
+//! Waiting gains nothing once a call is full. So a larger machine sends further calls, but only full ones.
+//!
 //! An idle gateway loses no time by this, and a busy one sends fewer and longer calls. What always holds: a lookup is
 //! sent after it was requested, so that its answer is as linearizable as that of a call of its own; it waits only while
 //! calls are in flight, and each of these ends by itself. No more lookups wait than the gateway has admitted requests.
 
 use futures::FutureExt;
+use machine::Machine;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::AssertUnwindSafe;
@@ -54,6 +57,8 @@ pub(crate) struct LookupBatcher {
 struct SharedQueue {
     metadata: Arc<dyn MetadataService>,
     state: Mutex<QueueState>,
+    /// Calls in flight to one server, with the further full ones.
+    most_calls: usize,
 }
 
 #[derive(Default)]
@@ -81,6 +86,8 @@ enum LookupRoute {
     OwnCall,
     /// Together with others.
     Batched(oneshot::Receiver<LookupResult>),
+    /// The same, and it has filled a further call, which counts as in flight and has to be sent.
+    FullCall(oneshot::Receiver<LookupResult>, Vec<QueuedLookup>),
 }
 
 impl QueueState {
@@ -106,21 +113,19 @@ impl Drop for CallInFlight<'_> {
             return;
         }
         drop(state);
-        let mut senders = self.0.senders.lock();
-        while senders.try_join_next().is_some() {}
-        senders.spawn_on(
-            send_batches(Arc::clone(&self.0.shared), self.1),
-            &self.0.runtime,
-        );
+        self.0.send(self.1, None);
     }
 }
 
 impl LookupBatcher {
     /// To be called inside the runtime in which the client's tasks run.
-    pub(crate) fn new(metadata: Arc<dyn MetadataService>) -> Self {
-        let state = Mutex::default();
+    pub(crate) fn new(metadata: Arc<dyn MetadataService>, machine: Machine) -> Self {
         Self {
-            shared: Arc::new(SharedQueue { metadata, state }),
+            shared: Arc::new(SharedQueue {
+                metadata,
+                state: Mutex::default(),
+                most_calls: machine.scaled(MAX_CALLS),
+            }),
             senders: Mutex::default(),
             runtime: Handle::current(),
         }
@@ -130,41 +135,41 @@ impl LookupBatcher {
     pub(crate) async fn look_up(&self, lookup: Lookup) -> LookupResult {
         let metadata = &self.shared.metadata;
         let replica = metadata.replica_for(&lookup.key);
-        match self.shared.route(&lookup, replica) {
-            LookupRoute::Unbatched => metadata.lookup(lookup).await,
+        let answer = match self.shared.route(&lookup, replica) {
+            LookupRoute::Unbatched => return metadata.lookup(lookup).await,
             LookupRoute::OwnCall => {
                 let _in_flight = CallInFlight(self, replica);
-                metadata.lookup(lookup).await
+                return metadata.lookup(lookup).await;
             }
-            LookupRoute::Batched(answer) => match answer.await {
-                Ok(answer) => answer,
-                // The shared call brought no answer for this lookup.
-                Err(_) => metadata.lookup(lookup).await,
-            },
+            LookupRoute::Batched(answer) => answer,
+            LookupRoute::FullCall(answer, queued) => {
+                self.send(replica, Some(queued));
+                answer
+            }
+        };
+        match answer.await {
+            Ok(answer) => answer,
+            // The shared call brought no answer for this lookup.
+            Err(_) => metadata.lookup(lookup).await,
         }
+    }
+
+    fn send(&self, replica: Replica, first: Option<Vec<QueuedLookup>>) {
+        let mut senders = self.senders.lock();
+        while senders.try_join_next().is_some() {}
+        let calls = send_batches(Arc::clone(&self.shared), replica, first);
+        senders.spawn_on(calls, &self.runtime);
     }
 }
 
-/// Sends calls for the waiting lookups, one call after the other, until none waits.
-async fn send_batches(shared: Arc<SharedQueue>, replica: Replica) {
-    loop {
-        let queued: Vec<QueuedLookup> = {
-            let mut state = shared.state.lock();
-            let most = if state.is_batching_off() {
-                1
-            } else {
-                MAX_LOOKUPS
-            };
-            let lane = state.lane(replica);
-            // Lookups that were given up meanwhile are not sent.
-            lane.waiting.retain(|queued| !queued.caller.is_closed());
-            let count = lane.waiting.len().min(most);
-            if count == 0 {
-                lane.in_flight -= 1;
-                return;
-            }
-            lane.waiting.drain(..count).collect()
-        };
+/// Sends a call for the `first` lookups, and then calls for the waiting ones, one after the other.
+async fn send_batches(
+    shared: Arc<SharedQueue>,
+    replica: Replica,
+    first: Option<Vec<QueuedLookup>>,
+) {
+    let mut queued = first.unwrap_or_else(|| shared.next_call(replica));
+    while !queued.is_empty() {
         let (mut lookups, mut origins, mut callers) = (Vec::new(), Vec::new(), Vec::new());
         for QueuedLookup {
             lookup,
@@ -182,6 +187,7 @@ async fn send_batches(shared: Arc<SharedQueue>, replica: Replica) {
         for (caller, answer) in callers.into_iter().zip(answers.unwrap_or_default()) {
             drop(caller.send(answer));
         }
+        queued = shared.next_call(replica);
     }
 }
 
@@ -202,7 +208,30 @@ impl SharedQueue {
             origin: Origins::current(),
             caller,
         });
+        if lane.waiting.len() >= MAX_LOOKUPS && lane.in_flight < self.most_calls {
+            lane.in_flight += 1;
+            return LookupRoute::FullCall(answer, lane.waiting.drain(..MAX_LOOKUPS).collect());
+        }
         LookupRoute::Batched(answer)
+    }
+
+    /// A call has ended. Returns the lookups of the call that takes its place. Without any, the place is given up.
+    fn next_call(&self, replica: Replica) -> Vec<QueuedLookup> {
+        let mut state = self.state.lock();
+        let most = if state.is_batching_off() {
+            1
+        } else {
+            MAX_LOOKUPS
+        };
+        let lane = state.lane(replica);
+        // Lookups that were given up meanwhile are not sent.
+        lane.waiting.retain(|queued| !queued.caller.is_closed());
+        let count = lane.waiting.len().min(most);
+        if count == 0 || (lane.in_flight > MAX_CALLS && count < most) {
+            lane.in_flight -= 1;
+            return Vec::new();
+        }
+        lane.waiting.drain(..count).collect()
     }
 
     /// An answer to each lookup, in order; or none at all, and each has to be sent by itself.

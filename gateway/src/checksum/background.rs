@@ -39,7 +39,7 @@ const MAX_TOGETHER: usize = 8;
 
 static THREADS: LazyLock<HashThreads> = LazyLock::new(|| {
     // Everything else in an upload takes as much processor time as its MD5.
-    let count = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
+    let count = machine::Machine::this().cores.div_ceil(2);
     for _ in 0..count {
         let thread = std::thread::Builder::new().name("hash".to_owned());
         thread

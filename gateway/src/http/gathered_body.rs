@@ -7,26 +7,46 @@
 
 use bytes::{Buf, Bytes};
 use http_body::{Body, Frame, SizeHint};
+use machine::Machine;
 use std::collections::VecDeque;
 use std::io::IoSlice;
 use std::pin::Pin;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// A write ends with the piece that reaches this length.
 const WRITE_BYTES: usize = 512 << 10;
 /// Most pieces of a write. hyper passes 64 to the kernel.
 const WRITE_PIECES: usize = 60;
 
-/// A permit for each write of several pieces that is not done: 64 MiB in all.
-static LARGE_WRITES: Semaphore = Semaphore::const_new(128);
+/// The free permits for writes of several pieces: 64 MiB in all on the smallest machine.
+static LARGE_WRITES: LazyLock<AtomicUsize> =
+    LazyLock::new(|| AtomicUsize::new(Machine::this().scaled(128)));
+
+/// One such write. Nobody waits for a permit, so a counter is enough.
+struct Permit(&'static AtomicUsize);
+
+impl Permit {
+    fn take(free: &'static AtomicUsize) -> Option<Self> {
+        free.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(1))
+            .ok()?;
+        Some(Self(free))
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.0.fetch_add(1, Relaxed);
+    }
+}
 
 type NextFrame<E> = Option<Result<Frame<Bytes>, E>>;
 
 /// A body whose frames are all pieces of `B` that were ready.
 pub(crate) struct GatheredBody<B: Body> {
     inner: B,
-    permits: &'static Semaphore,
+    permits: &'static AtomicUsize,
     /// What came after the pieces of the last frame, and was no piece: an error, trailers or the end.
     after: Option<NextFrame<B::Error>>,
 }
@@ -36,7 +56,7 @@ pub(crate) struct Pieces {
     first: Bytes,
     rest: VecDeque<Bytes>,
     remaining: usize,
-    _permit: Option<SemaphorePermit<'static>>,
+    _permit: Option<Permit>,
 }
 
 impl<B: Body<Data = Bytes> + Unpin> GatheredBody<B> {
@@ -54,7 +74,7 @@ impl<B: Body<Data = Bytes> + Unpin> GatheredBody<B> {
         if pieces.first.is_empty() || self.inner.is_end_stream() {
             return pieces;
         }
-        let Ok(permit) = self.permits.try_acquire() else {
+        let Some(permit) = Permit::take(self.permits) else {
             return pieces;
         };
         while pieces.remaining < WRITE_BYTES
@@ -190,7 +210,7 @@ mod tests {
     }
 
     /// All frames, which are kept as a client that stands still would have it; and whether the body failed.
-    fn frames(steps: &[Step], permits: &'static Semaphore) -> (Vec<Pieces>, bool) {
+    fn frames(steps: &[Step], permits: &'static AtomicUsize) -> (Vec<Pieces>, bool) {
         let inner = Scripted(steps.iter().copied().collect(), 0);
         let mut body = GatheredBody {
             permits,
@@ -211,7 +231,7 @@ mod tests {
     #[test]
     fn ready_pieces_share_a_write() {
         use Step::{Fail, Piece, Wait};
-        static PERMITS: Semaphore = Semaphore::const_new(2);
+        static PERMITS: AtomicUsize = AtomicUsize::new(2);
         for (steps, lengths, fails) in [
             (
                 &[Piece(1), Piece(0), Piece(2), Wait, Piece(4)][..],
@@ -230,13 +250,13 @@ mod tests {
             let found: Vec<usize> = frames.iter().map(Buf::remaining).collect();
             assert_eq!((&found[..], failed), (lengths, fails));
         }
-        assert_eq!(PERMITS.available_permits(), 2);
+        assert_eq!(PERMITS.load(Relaxed), 2);
     }
 
     /// The bytes are the same, however much of them each call to the socket takes.
     #[test]
     fn short_writes_lose_nothing() {
-        static PERMITS: Semaphore = Semaphore::const_new(1);
+        static PERMITS: AtomicUsize = AtomicUsize::new(1);
         for taken in 1..=7 {
             let mut pieces = frames(&[2, 1, 3].map(Step::Piece), &PERMITS).0.remove(0);
             let mut sent: Vec<u8> = Vec::new();

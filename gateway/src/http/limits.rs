@@ -1,11 +1,14 @@
 //! What one client, and all clients together, can hold.
 
+use machine::Machine;
 use std::time::Duration;
 use types::size::ByteCount;
 
-/// Limits of one process. The defaults are right for production.
+/// Limits of one process. The defaults are those of the smallest machine.
 #[derive(Clone, Debug)]
 pub struct Limits {
+    /// The limits that have no field here follow its size.
+    pub machine: Machine,
     /// Open connections per listener; further ones wait in the kernel's queue. One address can have four fifths of
     /// them; its further connections are closed. While connections are short, a client that has not moved for
     /// `idle_timeout` loses its connection to another client.
@@ -39,8 +42,17 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
+        Self::for_machine(Machine::SMALLEST)
+    }
+}
+
+impl Limits {
+    /// The limits that suit a machine's cores and memory.
+    pub fn for_machine(machine: Machine) -> Self {
+        let scaled = |bytes| ByteCount::new(machine.scaled(bytes) as u64);
         Self {
-            connections: 4096,
+            machine,
+            connections: machine.connections(),
             head_timeout: Duration::from_secs(60),
             idle_timeout: Duration::from_secs(60),
             pause_timeout: Duration::from_secs(60 * 60),
@@ -50,7 +62,7 @@ impl Default for Limits {
             last_request_timeout: Duration::ZERO,
             drain_timeout: Duration::from_secs(30),
             document_memory: ByteCount::new(32 << 20),
-            response_memory: ByteCount::new(128 << 20),
+            response_memory: scaled(128 << 20),
         }
     }
 }

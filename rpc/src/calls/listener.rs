@@ -19,6 +19,8 @@ use tokio::task::JoinSet;
 
 /// The most connections at a time: a few from every server of a cluster, and its echoes.
 const MAX_CONNECTIONS: usize = 2048;
+/// Calls at a time on one connection: room for the commands and the lookups of a large gateway. hyper allows 200.
+const MAX_STREAMS: u32 = 1024;
 
 /// Listens for calls. Dropping it closes the socket and all connections.
 pub struct Listener {
@@ -102,6 +104,7 @@ async fn serve_connection(
         .timer(TokioTimer::new())
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
+        .max_concurrent_streams(MAX_STREAMS)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .serve_connection(TokioIo::new(stream), handle);

@@ -19,10 +19,12 @@ mod meter;
 
 use ca::{Credentials, Role};
 use handler::RequestHandler;
+use machine::Machine;
 use rpc::Service;
 use rpc::bulk::{BulkLimits, BulkListener};
 use std::io;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use types::ByteCount;
@@ -44,7 +46,12 @@ pub struct ExtraServices {
     pub operators: Option<Arc<dyn Service>>,
 }
 
-/// Limits of the service. The defaults are for production.
+/// Shards that are being received take one part in this many of a machine's memory, and those that are sent twice as much.
+const RECEIVE_PART: u64 = 48;
+/// With less, a few disks would not get a batch each. More would only wait for the disks until its time runs out.
+const RECEIVE_MIB: RangeInclusive<u64> = 128..=4096;
+
+/// Limits of the service. The defaults are those of a machine with 24 GiB.
 #[derive(Clone, Debug)]
 pub struct ServeLimits {
     /// Memory for shards that are being received, or wait to be written. A disk that holds more than is free
@@ -67,6 +74,20 @@ impl Default for ServeLimits {
             memory_wait: Duration::from_millis(1500),
             bulk: BulkLimits::default(),
         }
+    }
+}
+
+impl ServeLimits {
+    /// The limits that suit a machine's memory.
+    pub fn for_machine(machine: Machine) -> Self {
+        let mut limits = Self::default();
+        limits.bulk.connections = machine.connections();
+        if let Some(memory) = machine.memory {
+            let mib = (memory / MIB / RECEIVE_PART).clamp(*RECEIVE_MIB.start(), *RECEIVE_MIB.end());
+            limits.receive_memory = ByteCount::new(mib * MIB);
+            limits.send_memory = ByteCount::new(2 * mib * MIB);
+        }
+        limits
     }
 }
 
@@ -141,5 +162,28 @@ impl ShardServer {
     /// Accepts no new requests. Returns when all running ones are finished, or the drain time is over.
     pub async fn shutdown(&self) {
         self.0.close().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buffers_follow_the_memory() {
+        for (gib, receive_mib) in [
+            (None, 512),
+            (Some(2), 128),
+            (Some(24), 512),
+            (Some(96), 2048),
+            (Some(1024), 4096),
+        ] {
+            let limits = ServeLimits::for_machine(Machine {
+                memory: gib.map(|gib: u64| gib << 30),
+                ..Machine::SMALLEST
+            });
+            let found = [limits.receive_memory, limits.send_memory].map(|bytes| bytes.get() / MIB);
+            assert_eq!(found, [receive_mib, 2 * receive_mib], "{gib:?}");
+        }
     }
 }

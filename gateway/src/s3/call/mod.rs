@@ -9,6 +9,7 @@ pub(crate) use payload::{LengthRange, MAX_BODY_LENGTH, Payload};
 use crate::checksum::DeclaredChecksum;
 use crate::events::object_events::{EventOrigin, Notifications, ObjectEvents};
 use crate::events::rules::NotificationRules;
+use crate::http::limits::Limits;
 use crate::s3::gate::setting_cache::SettingCache;
 use crate::s3::gate::{Access, Gate, Listing, Object, OpenUpload, Permit, SeenBucket, Target};
 use crate::s3::members::ShardIndexes;
@@ -26,7 +27,6 @@ use tokio::sync::Semaphore;
 use types::ObjectKey;
 use types::VersionId;
 use types::lifecycle::LifecycleRules;
-use types::size::ByteCount;
 use types::wire::metadata::BucketSetting;
 
 /// How often an operation is tried if its object or its parts change meanwhile. Then it is answered `OperationAborted`.
@@ -75,21 +75,22 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
-    /// Documents take up to `document_memory` together.
-    pub(crate) fn new(document_memory: ByteCount, notifications: Notifications) -> Self {
+    /// The constants above are for the smallest machine.
+    pub(crate) fn new(limits: &Limits, notifications: Notifications) -> Self {
+        let turns = |turns| FairTurns::scaled(turns, limits.machine);
         Self {
-            documents: DocumentReader::new(document_memory),
-            completions: FairTurns::new(MAX_COMPLETIONS),
-            copies: FairTurns::new(MAX_COPIES),
-            transfers: FairTurns::new(MAX_PACKS),
-            batches: FairTurns::new(MAX_BATCHES),
-            batch_reads: FairTurns::new(MAX_BATCH_READS),
-            batch_memory: Arc::new(Semaphore::new(BATCH_MEMORY)),
+            documents: DocumentReader::new(limits.document_memory),
+            completions: turns(MAX_COMPLETIONS),
+            copies: turns(MAX_COPIES),
+            transfers: turns(MAX_PACKS),
+            batches: turns(MAX_BATCHES),
+            batch_reads: turns(MAX_BATCH_READS),
+            batch_memory: Arc::new(Semaphore::new(limits.machine.scaled(BATCH_MEMORY))),
             notifications: Arc::new(notifications),
             notification_rules: SettingCache::new(BucketSetting::Notification, |text, _| {
                 NotificationRules::parse(text)
             }),
-            shards: ShardIndexes::default(),
+            shards: ShardIndexes::new(limits.machine),
             lifecycles: SettingCache::new(BucketSetting::Lifecycle, |text, _| {
                 LifecycleRules::decode(text).map_err(|_| S3ErrorCode::InternalError.into())
             }),

@@ -111,7 +111,7 @@ impl S3Frontend {
                 config.sharing,
                 config.region.clone(),
             )),
-            resources: Arc::new(Resources::new(config.limits.document_memory, notifications)),
+            resources: Arc::new(Resources::new(&config.limits, notifications)),
             users,
             refusals: refusals.clone(),
             label_header: LabelHeader::new(authenticator.accounts()),

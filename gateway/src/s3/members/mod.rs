@@ -44,7 +44,7 @@ use types::{BucketId, ObjectKey, VersionId};
 const MAX_CACHED_BYTES: usize = 4 * MAX_INDEX_BYTES;
 /// Counted for each index beside its members.
 const ENTRY_BYTES: usize = 2048;
-/// Shards that are read for their index at the same time.
+/// Shards that are read for their index at the same time, on the smallest machine.
 const CONCURRENT_SCANS: usize = 4;
 /// Data of this length is not read for the index. To begin another download costs less then.
 const SKIPPED_FROM: u64 = 4 << 20;
@@ -155,16 +155,14 @@ impl ShardIndex {
     }
 }
 
-impl Default for ShardIndexes {
-    fn default() -> Self {
+impl ShardIndexes {
+    pub(crate) fn new(machine: machine::Machine) -> Self {
         Self {
             known: Mutex::default(),
-            scans: FairTurns::new(CONCURRENT_SCANS),
+            scans: FairTurns::scaled(CONCURRENT_SCANS, machine),
         }
     }
-}
 
-impl ShardIndexes {
     /// The place that is known for a member. It may be that in an earlier version.
     pub(crate) fn known(&self, shard: &Permit<Object>, name: &str) -> Option<MemberPlace> {
         self.known_as(&ShardName::of(shard))?.place(name)
@@ -351,7 +349,7 @@ mod tests {
     /// Method: indexes of a quarter of the memory, of which the first is used again and again.
     #[test]
     fn old_indexes_make_room() {
-        let indexes = ShardIndexes::default();
+        let indexes = ShardIndexes::new(machine::Machine::SMALLEST);
         let shard = |number: u32| ShardName {
             bucket: BucketId::new(1),
             key: ObjectKey::try_from(number.to_string()).expect("a key"),

@@ -66,7 +66,7 @@ struct DiskShare {
 
 impl Default for BackgroundThrottle {
     fn default() -> Self {
-        Self::for_cores(std::thread::available_parallelism().map_or(1, usize::from))
+        Self::for_cores(machine::Machine::this().cores)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use super::event_targets::{NatsKeys, WebhookKeys, event_targets};
 use super::gateway_part::{GatewayPart, GatewayPartConfig, S3Tls};
-use super::machine_memory;
 use super::process_config::{
     AddressSources, CommonArgs, ProcessConfig, required, wait_for_group_table,
 };
@@ -29,6 +28,7 @@ use host::server_addresses::ServerAddresses;
 use host::shutdown_signal::ShutdownSignal;
 use host::stdout::write_endpoints;
 use jobs::Jobs;
+use machine::Machine;
 use metadata::Pace;
 use parking_lot::Mutex;
 use rpc::bulk::PoolLimits;
@@ -241,7 +241,7 @@ impl GatewaySettings {
             Some(mib) => mib
                 .checked_mul(MIB)
                 .context("read_cache_mib is too large")?,
-            None => machine_memory::bytes().unwrap_or_default() / READ_CACHE_PART,
+            None => Machine::this().memory.unwrap_or_default() / READ_CACHE_PART,
         };
         Ok(Self {
             process,
@@ -249,7 +249,7 @@ impl GatewaySettings {
             read_cache: ByteCount::new(read_cache),
             transfer_memory: transfer_memory(
                 keys.transfer_memory_mib.or(file.transfer_memory_mib),
-                machine_memory::bytes(),
+                Machine::this().memory,
             )?,
             drain: Duration::from_secs(drain),
             s3,
@@ -397,12 +397,13 @@ impl RunningGateway {
         };
         let mut operations: Arc<dyn AdminOperations> = Arc::new(RemoteDisks(Arc::clone(&nodes)));
         let mut client = ClientConfig {
+            machine: Machine::this(),
             memory: config.transfer_memory,
             read_cache: config.read_cache,
             provider: seal::provider::fastest(),
             ..ClientConfig::new(process.node)
         };
-        let mut limits = Limits::default();
+        let mut limits = Limits::for_machine(Machine::this());
         if let Some(local) = local {
             operations = Arc::clone(&local.storage.operations) as _;
             disks.keeper = Some(Arc::clone(&local.storage.keeper));

@@ -21,7 +21,6 @@ pub(crate) mod event_targets;
 pub mod gateway;
 pub(crate) mod gateway_part;
 mod group_table_file;
-mod machine_memory;
 pub mod metadata;
 pub mod metadata_args;
 pub mod metadata_settings;

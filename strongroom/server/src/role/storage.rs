@@ -36,6 +36,7 @@ use host::listen_address::{listen_address, optional_listen_address};
 use host::server_addresses::ServerAddresses;
 use host::shutdown_signal::ShutdownSignal;
 use host::stdout::{write_endpoints, write_line};
+use machine::Machine;
 use parking_lot::Mutex;
 use rpc::bulk::PoolLimits;
 use rpc::{CallResponse, Request, Service};
@@ -322,7 +323,7 @@ impl RunningStorageServer {
             scrubs: Some(Arc::clone(&storage.keeper) as Arc<dyn ScrubService>),
             operators: Some(Arc::new(OperatorService(api))),
         };
-        let limits = ServeLimits::default();
+        let limits = ServeLimits::for_machine(Machine::this());
         let listen = listen_address("listen", &config.listen).await?;
         let shards = ShardServer::start_with(listen, credentials, own, extra, limits);
         let shards = shards.await?;
