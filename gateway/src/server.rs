@@ -13,7 +13,7 @@ use crate::config::GatewayConfig;
 use crate::events::object_events::Notifications;
 use crate::fair::{ActiveUsers, Reporter};
 use crate::http::limits::Limits;
-use crate::http::listener::{HttpListener, RunningListeners, StartError};
+use crate::http::listener::{self, HttpListener, RunningListeners, StartError};
 use crate::http::request_body::RequestBody;
 use crate::http::tls_endpoint::TlsEndpoint;
 use crate::iam::Iam;
@@ -29,6 +29,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::DuplexStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -48,6 +49,7 @@ pub struct Gateway {
     addresses: GatewayAddresses,
     drain: DrainSignal,
     listeners: RunningListeners,
+    frontend: Arc<S3Frontend>,
     /// Ends after the listeners, once the last refused requests are reported.
     refusals_reported: JoinHandle<()>,
     _reporter: OwnedTask<()>,
@@ -103,7 +105,7 @@ impl Gateway {
                 users,
             ));
             let drain = DrainSignal::default();
-            let draining = drain.clone();
+            let (draining, kept) = (drain.clone(), Arc::clone(&frontend));
             let s3 = service_fn(move |request: Request<RequestBody>| {
                 let (frontend, draining) = (Arc::clone(&frontend), draining.clone());
                 async move {
@@ -159,6 +161,7 @@ impl Gateway {
                 addresses,
                 drain,
                 listeners,
+                frontend: kept,
                 refusals_reported,
                 _reporter: reporter,
             })
@@ -170,6 +173,17 @@ impl Gateway {
         self.addresses
     }
 
+    /// Serves S3 on a stream that is no socket. For tests in simulated time, which would pass while the kernel has the bytes.
+    #[doc(hidden)]
+    pub fn serve_in_memory(&self, stream: DuplexStream) -> BoxFuture<'static, ()> {
+        let frontend = Arc::clone(&self.frontend);
+        let s3 = service_fn(move |request: Request<RequestBody>| {
+            let frontend = Arc::clone(&frontend);
+            async move { Ok::<_, Infallible>(frontend.handle(request).await) }
+        });
+        Box::pin(listener::serve_in_memory(stream, s3))
+    }
+
     /// From now on, each S3 response ends its connection. New connections are still accepted.
     pub fn drain(&self) {
         self.drain.begin();
@@ -179,6 +193,7 @@ impl Gateway {
     pub async fn shutdown(self) {
         self.drain();
         self.listeners.shutdown().await;
+        drop(self.frontend);
         if timeout(REPORT_TIMEOUT, self.refusals_reported)
             .await
             .is_err()

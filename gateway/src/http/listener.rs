@@ -27,11 +27,12 @@ use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use rpc::{MinThroughput, StallGuard, WaitingSince};
 use rustls::ProtocolVersion;
 use s3s::host::DomainError;
+use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -166,11 +167,7 @@ impl HttpListener {
             source,
         };
         let (socket, address) = rpc::listen_tcp(address).map_err(failed)?;
-        let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new())
-            .header_read_timeout(limits.head_timeout)
-            .max_headers(MAX_HEADER_FIELDS)
-            .max_buf_size(MAX_HEAD_BYTES);
+        let http = http_within(&limits);
         Ok(Self {
             socket,
             address,
@@ -313,6 +310,49 @@ impl<S, B> HttpHandler<B> for S where
 {
 }
 
+fn http_within(limits: &Limits) -> http1::Builder {
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new())
+        .header_read_timeout(limits.head_timeout)
+        .max_headers(MAX_HEADER_FIELDS)
+        .max_buf_size(MAX_HEAD_BYTES);
+    http
+}
+
+fn answer<S: HttpHandler<B>, B: Body<Data = Bytes> + Unpin>(
+    service: &S,
+    client: ClientConnection,
+    mut request: Request<Incoming>,
+) -> impl Future<Output = Result<Response<GatheredBody<B>>, S::Error>> {
+    request.extensions_mut().insert(client);
+    let response = request_body::serve_request(service, request);
+    response.map_ok(|response| response.map(GatheredBody::new))
+}
+
+/// Serves the requests on a stream that is no socket, until it ends.
+pub(crate) async fn serve_in_memory<S>(stream: DuplexStream, service: S)
+where
+    S: Service<
+            Request<RequestBody>,
+            Response = Response<s3s::Body>,
+            Error = Infallible,
+            Future: Send,
+        > + Send
+        + Sync,
+{
+    let client = ClientConnection {
+        address: None,
+        is_secure: false,
+        tls_version: None,
+    };
+    let service = service_fn(|request| answer(&service, client, request));
+    let connection =
+        http_within(&Limits::default()).serve_connection(TokioIo::new(stream), service);
+    if let Err(error) = connection.await {
+        tracing::debug!(%error, "a connection broke");
+    }
+}
+
 async fn accept(
     socket: &TcpListener,
     limiter: &ConnectionLimiter,
@@ -401,12 +441,7 @@ impl Connection {
             }
         };
         let io = TokioIo::new(Lingering::new(StallGuard::new(stream, pace), delivery()));
-        let service = &service;
-        let service = service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(client);
-            let response = request_body::serve_request(service, request);
-            response.map_ok(|response| response.map(GatheredBody::new))
-        });
+        let service = service_fn(|request| answer(&service, client, request));
         let connection = self.http.serve_connection(io, service);
         match self.watcher.watch(connection).await {
             Ok(()) => {}

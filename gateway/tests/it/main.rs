@@ -26,6 +26,7 @@ mod framings;
 mod headers;
 mod iam;
 mod label;
+mod large_machine;
 mod lifecycle;
 mod listing;
 mod memory_log;
