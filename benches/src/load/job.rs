@@ -1,6 +1,10 @@
 //! The jobs for the load program.
 
+use anyhow::{Context, Result, bail};
+use s3_endpoint::Signer;
+use s3_load::{Client, Endpoint, Framing, trust};
 use serde::Deserialize;
+use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 
 /// One measurement.
@@ -75,13 +79,23 @@ pub(crate) enum Work {
     },
 }
 
-/// How a body is sent.
-#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Framing {
-    /// Unchanged, with `UNSIGNED-PAYLOAD`.
-    Plain,
-    /// As boto3 does it: over http with SHA-256 and CRC32 in the head, over https in aws-chunks with a CRC32 after
-    /// them. In both cases the client waits until the server asks for the body.
-    Boto,
+impl<W> Job<W> {
+    pub(crate) fn client(&self) -> Result<Client> {
+        let (tls, authority) = match self.endpoint.split_once("://") {
+            Some(("http", authority)) => (None, authority),
+            Some(("https", authority)) => (Some(trust(self.ca.as_slice())?), authority),
+            _ => bail!("{} is neither http:// nor https://", self.endpoint),
+        };
+        let authority = authority.trim_end_matches('/');
+        let found = authority.to_socket_addrs();
+        let mut found =
+            found.with_context(|| format!("looking {authority} up; the address needs a port"))?;
+        let endpoint = Endpoint {
+            address: found.next().context("no address")?,
+            authority: authority.to_owned(),
+            tls,
+            signer: Signer::new(&self.access_key, &self.secret_key, "us-east-1"),
+        };
+        Ok(Client::new(endpoint, &self.bucket))
+    }
 }

@@ -3,35 +3,28 @@
 //! ```text
 //! load certificate DIR [IP]  creates a certificate for 127.0.0.1 or that address: cert.pem, key.pem
 //! load reference DIR [IP]    a server that only speaks HTTP, with that certificate
+//! load floor DIR             a server that does only the unavoidable, with its files there
 //! load run JOB               one measurement; job and result are JSON
 //! load steady JOB            requests without end; says what it has done for each line of input
 //! ```
 //!
-//! The same client measures all servers, so its cost is the same for each. The cost is low, because the client shares
-//! the machine with the server: each stream has a thread and a blocking socket, data is compared where it was read, and
-//! nothing is allocated.
+//! The client is that of `strongroom bench` (`strongroom/load/`). It measures all servers, so its cost is the same for each.
 //!
 //! ```text
-//! content.rs      the content of objects
-//! connection.rs   a connection with or without TLS; heads and bodies
-//! request.rs      signed request heads
 //! job.rs          jobs
 //! work.rs         runs and measures a job with many clients
 //! steady.rs       streams that run until they are stopped
-//! upload.rs       bodies as real clients frame them
 //! watch.rs        what a job costs
 //! process.rs      processor time and memory
 //! reference.rs    the reference server
+//! floor.rs        the least work that large objects need
 //! ```
 
-mod connection;
-mod content;
+mod floor;
 mod job;
 mod process;
 mod reference;
-mod request;
 mod steady;
-mod upload;
 mod watch;
 mod work;
 
@@ -63,11 +56,14 @@ fn run() -> Result<()> {
         ["certificate", folder, host] => reference::certificate(Path::new(folder), host),
         ["reference", folder] => reference::serve(Path::new(folder), "127.0.0.1"),
         ["reference", folder, host] => reference::serve(Path::new(folder), host),
+        ["floor", folder] => floor::serve(Path::new(folder)),
         ["steady", job] => steady::run(&serde_json::from_str(job).context("reading the job")?),
         ["run", job] => {
             let seen = work::run(&serde_json::from_str(job).context("reading the job")?)?;
             writeln!(stdout(), "{}", serde_json::to_string(&seen)?).context("saying what was seen")
         }
-        _ => bail!("usage: load certificate DIR [IP] | reference DIR [IP] | run JOB | steady JOB"),
+        _ => bail!(
+            "usage: load certificate DIR [IP] | reference DIR [IP] | floor DIR | run JOB | steady JOB"
+        ),
     }
 }

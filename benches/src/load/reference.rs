@@ -2,7 +2,6 @@
 //! no signatures, stores nothing, and sends only the answers that the client needs. Sockets, TLS and HTTP have the
 //! gateway's settings.
 
-use crate::content::{Object, PERIOD, pattern};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
@@ -14,6 +13,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use s3_load::{Object, PERIOD, pattern};
 use std::convert::Infallible;
 use std::fs;
 use std::io::{Write, stdout};
@@ -47,7 +47,7 @@ pub(crate) fn serve(folder: &Path, host: &str) -> Result<()> {
         .with_no_client_auth()
         .with_single_cert(chain, key)?;
     let tls = TlsAcceptor::from(Arc::new(tls));
-    let bytes = Bytes::from(pattern());
+    let bytes = Bytes::from_static(pattern());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
@@ -124,7 +124,7 @@ async fn answer(
 }
 
 /// Parses `bytes=FROM-TO`.
-fn range(text: &str) -> Option<Range<u64>> {
+pub(crate) fn range(text: &str) -> Option<Range<u64>> {
     let (from, to) = text.strip_prefix("bytes=")?.split_once('-')?;
     Some(from.parse().ok()?..to.parse::<u64>().ok()? + 1)
 }

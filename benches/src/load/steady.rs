@@ -4,14 +4,12 @@
 //! Bytes count as they pass, because hundreds of streams on slow links finish no object within a window. A request that
 //! fails is counted, and its stream continues on a new connection. A wrong byte ends the program.
 
-use crate::connection::{Connection, WrongBytes};
-use crate::content::Object;
-use crate::job::{Framing, Job};
+use crate::job::Job;
 use crate::process;
-use crate::work::Bench;
 use anyhow::Result;
 use bench_report::{Sample, percentile};
 use parking_lot::{Mutex, MutexGuard};
+use s3_load::{Client, Connection, Framing, Object, WrongBytes};
 use serde::{Deserialize, Serialize};
 use std::io::{Write, stdin, stdout};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -66,7 +64,7 @@ struct Tally {
 }
 
 struct Load<'a> {
-    bench: Bench<'a, Streams>,
+    client: Client,
     job: &'a Job<Streams>,
     progress: Arc<AtomicU64>,
     tally: Mutex<Tally>,
@@ -76,7 +74,7 @@ struct Load<'a> {
 /// Runs a job, and ends the process.
 pub(crate) fn run(job: &Job<Streams>) -> Result<()> {
     let load = &Load {
-        bench: Bench::new(job)?,
+        client: job.client()?,
         job,
         progress: Arc::default(),
         tally: Mutex::default(),
@@ -137,11 +135,11 @@ impl Load<'_> {
     }
 
     fn stream(&self, stream: u64) {
-        let mut connection = self.bench.connect().ok();
+        let mut connection = self.client.connect().ok();
         self.connected.wait();
         for round in 0.. {
             let begun = Instant::now();
-            let opened = connection.take().map_or_else(|| self.bench.connect(), Ok);
+            let opened = connection.take().map_or_else(|| self.client.connect(), Ok);
             match opened.and_then(|opened| self.round(opened, stream, round)) {
                 Ok(open) => {
                     connection = Some(open);
@@ -170,12 +168,14 @@ impl Load<'_> {
         if work.round != Round::Put {
             let (seed, from) = work.place(stream, round);
             let object = Object { seed, length };
-            self.bench.get(&mut connection, object, from..length)?;
+            self.client.get(&mut connection, object, from..length)?;
         }
         if matches!(work.round, Round::Put | Round::GetAndPut) {
             let seed = UPLOADS + stream;
-            let upload = self.bench.upload(Object { seed, length }, Framing::Plain);
-            self.bench.put(&mut connection, &upload)?;
+            let upload = self
+                .client
+                .upload(Object { seed, length }, 0..length, Framing::Plain);
+            self.client.put(&mut connection, &upload, &[])?;
         }
         Ok(connection)
     }

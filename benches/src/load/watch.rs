@@ -3,24 +3,8 @@
 use crate::process;
 use anyhow::Result;
 use bench_report::{Sample, percentile};
-use std::time::Instant;
-
-/// Milliseconds of one request.
-pub(crate) struct Took {
-    bytes: u64,
-    first: Option<f64>,
-    all: f64,
-}
-
-impl Took {
-    pub(crate) fn since(begun: Instant, bytes: u64, first: Option<Instant>) -> Self {
-        Self {
-            bytes,
-            first: first.map(|first| (first - begun).as_secs_f64() * 1e3),
-            all: begun.elapsed().as_secs_f64() * 1e3,
-        }
-    }
-}
+use s3_load::Took;
+use std::time::{Duration, Instant};
 
 /// Measures time, processor time and memory.
 pub(crate) struct Watch {
@@ -65,8 +49,12 @@ impl Started {
         let cpu = process::sum(servers, process::cpu_seconds)?;
         let peak = process::sum(servers, |process| process::resident(process, "VmHWM"))?;
         let memory = self.watch.memory.zip(peak);
-        let mut all: Vec<f64> = took.iter().map(|took| took.all).collect();
-        let mut first: Vec<f64> = took.iter().filter_map(|took| took.first).collect();
+        let millis = |time: Duration| time.as_secs_f64() * 1e3;
+        let mut all: Vec<f64> = took.iter().map(|took| millis(took.all)).collect();
+        let mut first: Vec<f64> = took
+            .iter()
+            .filter_map(|took| took.first.map(millis))
+            .collect();
         Ok(Sample {
             seconds,
             bytes: took.iter().map(|took| took.bytes).sum(),

@@ -33,6 +33,7 @@ pub use response::S3Answer;
 pub use response::S3Refusal;
 pub use response::element;
 pub use response::parse_document;
+pub use signature::Signer;
 
 use anyhow::{Context, Result, ensure};
 use aws_config::{AwsConfig, Variables};
@@ -42,7 +43,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Body, Certificate, Client, Method, NoProxy, Proxy, Request, Response, Url};
 use signature::{AwsCredentials, Signable};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use store_settings::StoreSettings;
 use sts::Sts;
@@ -69,6 +70,7 @@ const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
 pub struct S3Endpoint {
     endpoint: Url,
     region: String,
+    authorities: Vec<PathBuf>,
     credentials: CredentialCache,
     sts: Sts,
     http: Client,
@@ -167,6 +169,11 @@ impl S3Endpoint {
             sts: Sts::new(http.clone(), settings.sts, settings.region.clone()),
             endpoint: settings.endpoint,
             region: settings.region,
+            authorities: settings
+                .authorities
+                .into_iter()
+                .map(|(_, path)| path)
+                .collect(),
             credentials,
             http,
         })
@@ -175,6 +182,24 @@ impl S3Endpoint {
     /// Its address, without a user or a password.
     pub fn address(&self) -> String {
         self.endpoint.origin().ascii_serialization()
+    }
+
+    pub fn url(&self) -> &Url {
+        &self.endpoint
+    }
+
+    /// The files with the authorities that it trusts. Empty: those of the system.
+    pub fn authorities(&self) -> &[PathBuf] {
+        &self.authorities
+    }
+
+    /// Signs with the credentials of this moment, for a client that has its own connections.
+    pub async fn signer(&self) -> Result<Signer> {
+        let credentials = self.credentials.get(&self.sts).await?;
+        Ok(Signer::of(
+            AwsCredentials::clone(&credentials),
+            &self.region,
+        ))
     }
 
     /// Sends a request about a bucket, or about `BUCKET/KEY`, and returns the answer.
@@ -229,7 +254,7 @@ impl S3Endpoint {
             headers,
             body_sha256: None,
         };
-        let request = self.http.request(method.clone(), self.url(&path, query));
+        let request = self.http.request(method.clone(), self.url_of(&path, query));
         let request = request.body(body).timeout(time).build()?;
         let second = request.try_clone();
         let credentials = self.credentials.get(&self.sts).await?;
@@ -248,7 +273,7 @@ impl S3Endpoint {
         Err(refusal.into())
     }
 
-    fn url(&self, path: &str, query: &[(&str, &str)]) -> Url {
+    fn url_of(&self, path: &str, query: &[(&str, &str)]) -> Url {
         let mut url = self.endpoint.clone();
         url.set_path(&utf8_percent_encode(path, ENCODED).to_string());
         url.query_pairs_mut().clear().extend_pairs(query);

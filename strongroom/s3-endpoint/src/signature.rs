@@ -1,6 +1,7 @@
 //! Signs requests to S3 and STS with Signature Version 4.
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
+use percent_encoding::{AsciiSet, utf8_percent_encode};
 use reqwest::Request;
 use reqwest::header::{ACCEPT_ENCODING, AUTHORIZATION, HeaderName, HeaderValue};
 use s3s_sigv4::{AmzDate, Payload};
@@ -10,6 +11,9 @@ use zeroize::Zeroizing;
 
 /// For a request without a signed body.
 const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
+
+/// What is encoded in a name or a value of a query.
+const ENCODED_IN_QUERY: &AsciiSet = &super::ENCODED.add(b'/');
 
 /// Who signs. Only tests can print it.
 #[derive(Clone, PartialEq, Eq)]
@@ -47,18 +51,92 @@ impl AwsCredentials {
     }
 }
 
+/// Writes signed request heads, with credentials that it never renews.
+#[derive(Clone)]
+pub struct Signer {
+    credentials: AwsCredentials,
+    region: String,
+}
+
+impl Signer {
+    pub fn new(key: &str, secret: &str, region: &str) -> Self {
+        Self::of(AwsCredentials::new(key, secret, None), region)
+    }
+
+    pub(super) fn of(credentials: AwsCredentials, region: &str) -> Self {
+        let region = region.to_owned();
+        Self {
+            credentials,
+            region,
+        }
+    }
+
+    /// The request line of HTTP/1.1 and the signed headers, without the empty line. Path and query are not encoded yet.
+    /// `payload` is the value of `x-amz-content-sha256`.
+    pub fn head(
+        &self,
+        method: &str,
+        (host, path, query): (&str, &str, &[(&str, &str)]),
+        headers: &[(&str, &str)],
+        payload: &str,
+    ) -> Result<String> {
+        let mut head = format!("{method} {}", utf8_percent_encode(path, super::ENCODED));
+        for (at, (name, value)) in query.iter().enumerate() {
+            let [name, value] =
+                [name, value].map(|text| utf8_percent_encode(text, ENCODED_IN_QUERY));
+            head += &format!("{}{name}={value}", if at == 0 { '?' } else { '&' });
+        }
+        head += " HTTP/1.1\r\n";
+        let signable = Signable {
+            service: "s3",
+            region: &self.region,
+            path,
+            query,
+            headers,
+            body_sha256: Some(payload),
+        };
+        signable.write_headers(method, host, &self.credentials, &mut |name, value| {
+            ensure!(
+                !value.contains(['\r', '\n']),
+                "the value of {name} has several lines"
+            );
+            head.extend([name, ": ", value, "\r\n"]);
+            Ok(())
+        })?;
+        Ok(head)
+    }
+}
+
 impl Signable<'_> {
     /// Gives a request its headers, with the signature.
     pub(super) fn sign(&self, request: &mut Request, credentials: &AwsCredentials) -> Result<()> {
-        let format = format_description!("[year][month][day]T[hour][minute][second]Z");
-        let date = OffsetDateTime::now_utc().format(format)?;
         let host = request.url().host_str().unwrap_or_default();
         let host = match request.url().port() {
             Some(port) => format!("{host}:{port}"),
             None => host.to_owned(),
         };
+        let method = request.method().clone();
+        self.write_headers(method.as_str(), &host, credentials, &mut |name, value| {
+            let name = HeaderName::from_bytes(name.as_bytes())?;
+            request
+                .headers_mut()
+                .insert(name, HeaderValue::try_from(value)?);
+            Ok(())
+        })
+    }
+
+    /// Passes each header to `write`, and the signature last.
+    fn write_headers(
+        &self,
+        method: &str,
+        host: &str,
+        credentials: &AwsCredentials,
+        write: &mut dyn FnMut(&str, &str) -> Result<()>,
+    ) -> Result<()> {
+        let format = format_description!("[year][month][day]T[hour][minute][second]Z");
+        let date = OffsetDateTime::now_utc().format(format)?;
         let mut headers = vec![
-            ("host", host.as_str()),
+            ("host", host),
             ("x-amz-content-sha256", self.body_sha256.unwrap_or(UNSIGNED)),
             ("x-amz-date", date.as_str()),
         ];
@@ -68,16 +146,13 @@ impl Signable<'_> {
         headers.extend(self.headers);
         headers.sort_unstable();
         for (name, value) in &headers {
-            request.headers_mut().insert(
-                HeaderName::from_bytes(name.as_bytes())?,
-                HeaderValue::try_from(*value)?,
-            );
+            write(name, value)?;
         }
         // Proxies in front of a store rewrite this header.
         headers.retain(|(name, _)| *name != ACCEPT_ENCODING.as_str());
         let names: Vec<&str> = headers.iter().map(|(name, _)| *name).collect();
         let canonical = s3s_sigv4::create_canonical_request(
-            request.method().as_str(),
+            method,
             self.path,
             self.query,
             &headers,
@@ -95,8 +170,6 @@ impl Signable<'_> {
             day.fmt_date(),
             names.join(";"),
         );
-        let authorization = HeaderValue::try_from(authorization)?;
-        request.headers_mut().insert(AUTHORIZATION, authorization);
-        Ok(())
+        write(AUTHORIZATION.as_str(), &authorization)
     }
 }

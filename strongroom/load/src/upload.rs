@@ -1,8 +1,7 @@
 //! Uploads as real clients frame them. Hashes are computed before the measurement, which is about the server.
 
 use crate::connection::{Connection, Head};
-use crate::content::Object;
-use crate::job::Framing;
+use crate::content::{Object, pattern};
 use crate::request::{Endpoint, UNSIGNED};
 use anyhow::{Result, ensure};
 use base64::Engine;
@@ -14,10 +13,20 @@ use std::ops::Range;
 /// The chunk size of botocore (`AwsChunkedWrapper`).
 const CHUNK: u64 = 1 << 20;
 
+/// How a body is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Framing {
+    /// Unchanged, with `UNSIGNED-PAYLOAD`.
+    Plain,
+    /// As boto3 does it: over http with SHA-256 and CRC32 in the head, over https in aws-chunks with a CRC32 after
+    /// them. In both cases the client waits until the server asks for the body.
+    Boto,
+}
+
 /// A body and its request headers.
-pub(crate) struct Upload {
-    pub(crate) path: String,
-    pub(crate) query: String,
+pub struct Upload {
+    path: String,
     object: Object,
     range: Range<u64>,
     /// `None` if the body is sent unchanged and without a hash.
@@ -30,18 +39,12 @@ struct Hashed {
 }
 
 impl Upload {
-    pub(crate) fn new(
-        pattern: &[u8],
-        (path, query): (String, String),
-        object: Object,
-        range: Range<u64>,
-        framing: Framing,
-    ) -> Self {
+    pub(crate) fn new(path: String, object: Object, range: Range<u64>, framing: Framing) -> Self {
         let hashed = (framing == Framing::Boto).then(|| {
             let (mut sha256, mut crc) = (Sha256::new(), Digest::new(CrcAlgorithm::Crc32IsoHdlc));
             for piece in object.pieces(range.clone()) {
-                sha256.update(&pattern[piece.clone()]);
-                crc.update(&pattern[piece]);
+                sha256.update(&pattern()[piece.clone()]);
+                crc.update(&pattern()[piece]);
             }
             let crc = crc.finalize().to_be_bytes();
             Hashed {
@@ -51,7 +54,6 @@ impl Upload {
         });
         Self {
             path,
-            query,
             object,
             range,
             hashed,
@@ -67,19 +69,19 @@ impl Upload {
         &self,
         connection: &mut Connection,
         endpoint: &Endpoint,
-        pattern: &[u8],
+        query: &[(&str, &str)],
     ) -> Result<Head> {
         let length = self.length().to_string();
         let ask = |headers: &[(&str, &str)], payload: &str| {
-            endpoint.head("PUT", &self.path, &self.query, headers, payload)
+            endpoint.head("PUT", (&self.path, query), headers, payload)
         };
         match &self.hashed {
             None => {
-                let head = ask(&[("content-length", length.as_str())], UNSIGNED);
+                let head = ask(&[("content-length", length.as_str())], UNSIGNED)?;
                 connection.send(head.as_bytes())?;
-                self.plainly(connection, pattern, self.range.clone())?;
+                self.plainly(connection, self.range.clone())?;
             }
-            Some(hashed) if endpoint.tls => {
+            Some(hashed) if endpoint.tls.is_some() => {
                 let headers = [
                     ("content-encoding", "aws-chunked"),
                     ("expect", "100-continue"),
@@ -88,9 +90,9 @@ impl Upload {
                     ("x-amz-sdk-checksum-algorithm", "CRC32"),
                     ("x-amz-trailer", "x-amz-checksum-crc32"),
                 ];
-                let head = ask(&headers, "STREAMING-UNSIGNED-PAYLOAD-TRAILER");
+                let head = ask(&headers, "STREAMING-UNSIGNED-PAYLOAD-TRAILER")?;
                 wanted(connection, &head)?;
-                self.in_chunks(connection, pattern, &hashed.crc32)?;
+                self.in_chunks(connection, &hashed.crc32)?;
             }
             Some(hashed) => {
                 let headers = [
@@ -99,27 +101,22 @@ impl Upload {
                     ("x-amz-checksum-crc32", hashed.crc32.as_str()),
                     ("x-amz-sdk-checksum-algorithm", "CRC32"),
                 ];
-                wanted(connection, &ask(&headers, &hashed.sha256))?;
-                self.plainly(connection, pattern, self.range.clone())?;
+                wanted(connection, &ask(&headers, &hashed.sha256)?)?;
+                self.plainly(connection, self.range.clone())?;
             }
         }
         connection.done(200)
     }
 
-    fn plainly(
-        &self,
-        connection: &mut Connection,
-        pattern: &[u8],
-        range: Range<u64>,
-    ) -> Result<()> {
+    fn plainly(&self, connection: &mut Connection, range: Range<u64>) -> Result<()> {
         for piece in self.object.pieces(range) {
-            connection.send_content(&pattern[piece])?;
+            connection.send_content(&pattern()[piece])?;
         }
         Ok(())
     }
 
     /// Sends each aws-chunk as one chunk of the transfer coding, as urllib3 does for botocore.
-    fn in_chunks(&self, connection: &mut Connection, pattern: &[u8], crc32: &str) -> Result<()> {
+    fn in_chunks(&self, connection: &mut Connection, crc32: &str) -> Result<()> {
         let mut at = self.range.start;
         let mut before = "";
         while at < self.range.end {
@@ -127,7 +124,7 @@ impl Upload {
             let inner = format!("{:x}\r\n", end - at);
             let outer = end - at + inner.len() as u64 + 2;
             connection.send(format!("{before}{outer:x}\r\n{inner}").as_bytes())?;
-            self.plainly(connection, pattern, at..end)?;
+            self.plainly(connection, at..end)?;
             before = "\r\n\r\n";
             at = end;
         }

@@ -2,17 +2,23 @@
 //!
 //! The length of the pattern is a prime just below 1 MiB. Object stores move data in powers of two, so data from a
 //! wrong position or another object never matches by chance. A check is one comparison with memory that is in the
-//! processor's cache, and costs 0.1 s per GB. The reference has the same cost.
+//! processor's cache, and costs 0.1 s per GB.
 
 use std::ops::Range;
+use std::sync::LazyLock;
 
 /// The largest prime below 2²⁰.
-pub(crate) const PERIOD: usize = 1_048_573;
+pub const PERIOD: usize = 1_048_573;
 /// Distance in the pattern between the beginnings of two successive objects.
 const STEP: u64 = 65_537;
 
 /// The pattern, which is the same in every process.
-pub(crate) fn pattern() -> Vec<u8> {
+pub fn pattern() -> &'static [u8] {
+    static PATTERN: LazyLock<Vec<u8>> = LazyLock::new(random_bytes);
+    &PATTERN
+}
+
+fn random_bytes() -> Vec<u8> {
     // xorshift64*, Vigna 2016. The result cannot be compressed, and has no repetitions by chance.
     let mut state = 0x9E37_79B9_7F4A_7C15u64;
     let words = (0..PERIOD.div_ceil(8)).flat_map(|_| {
@@ -26,20 +32,20 @@ pub(crate) fn pattern() -> Vec<u8> {
 
 /// An object, which its key describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Object {
+pub struct Object {
     /// The number of the object.
-    pub(crate) seed: u64,
+    pub seed: u64,
     /// In bytes.
-    pub(crate) length: u64,
+    pub length: u64,
 }
 
 impl Object {
-    pub(crate) fn key(self) -> String {
+    pub fn key(self) -> String {
         format!("{}-{}", self.length, self.seed)
     }
 
     /// The object that a key describes.
-    pub(crate) fn of(key: &str) -> Option<Self> {
+    pub fn of(key: &str) -> Option<Self> {
         let (length, seed) = key.split_once('-')?;
         Some(Self {
             seed: seed.parse().ok()?,
@@ -48,7 +54,7 @@ impl Object {
     }
 
     /// The parts of the pattern that form a range of the object.
-    pub(crate) fn pieces(self, range: Range<u64>) -> impl Iterator<Item = Range<usize>> {
+    pub fn pieces(self, range: Range<u64>) -> impl Iterator<Item = Range<usize>> {
         let mut at = self.place(range.start);
         let mut left = range.end - range.start;
         std::iter::from_fn(move || {
@@ -61,12 +67,12 @@ impl Object {
     }
 
     /// Whether these bytes are the object's from this position on.
-    pub(crate) fn holds(self, pattern: &[u8], from: u64, mut bytes: &[u8]) -> bool {
+    pub(crate) fn holds(self, from: u64, mut bytes: &[u8]) -> bool {
         let range = from..from + bytes.len() as u64;
         self.pieces(range).all(|piece| {
             let (head, rest) = bytes.split_at(piece.len());
             bytes = rest;
-            head == &pattern[piece]
+            head == &pattern()[piece]
         })
     }
 
@@ -90,26 +96,23 @@ mod tests {
     /// Method: a range that contains two ends of the pattern; then each kind of wrong data.
     #[test]
     fn wrong_bytes_are_noticed() {
-        let (pattern, object) = (
-            pattern(),
-            Object {
-                seed: 3,
-                length: 1 << 30,
-            },
-        );
+        let object = Object {
+            seed: 3,
+            length: 1 << 30,
+        };
         let from = 5 << 20;
         let mut good = bytes(object, from..from + (2 << 20) + 7);
         assert_eq!(good.len(), (2 << 20) + 7);
-        assert!(object.holds(&pattern, from, &good));
+        assert!(object.holds(from, &good));
         for power in 0..29 {
-            assert!(!object.holds(&pattern, from + (1 << power), &good));
+            assert!(!object.holds(from + (1 << power), &good));
         }
         for seed in (0..10_000).filter(|seed| *seed != object.seed) {
             let other = Object { seed, ..object };
-            assert!(!other.holds(&pattern, from, &good[..64]), "{seed}");
+            assert!(!other.holds(from, &good[..64]), "{seed}");
         }
         good[1 << 20] ^= 1;
-        assert!(!object.holds(&pattern, from, &good));
+        assert!(!object.holds(from, &good));
     }
 
     #[test]

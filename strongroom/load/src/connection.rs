@@ -3,14 +3,11 @@
 use crate::content::Object;
 use crate::request::Endpoint;
 use anyhow::{Context, Result, bail, ensure};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{ClientConnection, StreamOwned};
 use std::fmt;
 use std::io::{self, IoSlice, Read, Write};
 use std::net::TcpStream;
 use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -19,31 +16,24 @@ use std::time::{Duration, Instant};
 const BUFFER: usize = 256 << 10;
 /// A server that sends nothing for this long is broken.
 const PATIENCE: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
+/// A longer document is no answer of an S3 server.
+const MAX_DOCUMENT_BYTES: u64 = 64 << 20;
 /// A connection that counts its progress sends so much at a time.
 const COUNTED: usize = 64 << 10;
 
-/// The TLS settings for servers with certificates of this authority.
-pub(crate) fn trust(ca: &Path) -> Result<Arc<ClientConfig>> {
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_file_iter(ca).context("reading the CA")? {
-        roots.add(certificate.context("reading the CA")?)?;
-    }
-    let config = ca::provider::client_builder().with_root_certificates(roots);
-    Ok(Arc::new(config.with_no_client_auth()))
-}
-
-pub(crate) struct Connection {
+pub struct Connection {
     stream: Stream,
     buffer: Box<[u8]>,
     /// Data that was read but not used yet.
     filled: Range<usize>,
     /// Counts the bytes of objects as they pass.
-    pub(crate) progress: Option<Arc<AtomicU64>>,
+    pub progress: Option<Arc<AtomicU64>>,
 }
 
 /// A server has sent other bytes than were stored.
 #[derive(Debug)]
-pub(crate) struct WrongBytes {
+pub struct WrongBytes {
     object: Object,
     behind: u64,
 }
@@ -73,19 +63,20 @@ pub(crate) struct Head {
 
 impl Connection {
     /// Connects, and makes the TLS handshake.
-    pub(crate) fn open(endpoint: &Endpoint, tls: Option<&Arc<ClientConfig>>) -> Result<Self> {
-        let socket = TcpStream::connect_timeout(&endpoint.address, PATIENCE)
+    pub(crate) fn open(endpoint: &Endpoint) -> Result<Self> {
+        let socket = TcpStream::connect_timeout(&endpoint.address, CONNECT_TIMEOUT)
             .with_context(|| format!("connecting to {}", endpoint.address))?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(PATIENCE))?;
         socket.set_write_timeout(Some(PATIENCE))?;
-        let stream = if endpoint.tls {
-            let config = tls.context("https needs a CA to trust")?;
-            let name = ServerName::from(endpoint.address.ip());
+        let stream = if let Some(config) = &endpoint.tls {
+            let name = endpoint.server_name()?;
             let mut inner = ClientConnection::new(Arc::clone(config), name)?;
             let mut socket = Buffered::new(socket);
             while inner.is_handshaking() {
-                inner.complete_io(&mut socket).context("shaking hands")?;
+                inner
+                    .complete_io(&mut socket)
+                    .context("in the TLS handshake")?;
             }
             Stream::Tls(Box::new(StreamOwned::new(inner, socket)))
         } else {
@@ -139,14 +130,17 @@ impl Connection {
     pub(crate) fn compare(
         &mut self,
         head: &Head,
-        pattern: &[u8],
         object: Object,
         range: Range<u64>,
     ) -> Result<Instant> {
         let wanted = range.end - range.start;
         if !matches!(head.status, 200 | 206) || head.length != Some(wanted) {
-            let body = self.document(head)?;
-            bail!("{} with {:?} bytes: {body}", head.status, head.length);
+            ensure!(
+                head.status >= 300,
+                "{:?} bytes in the place of {wanted}",
+                head.length
+            );
+            bail!("{}: {}", head.status, self.document(head)?);
         }
         let mut at = range.start;
         let mut first = None;
@@ -155,10 +149,7 @@ impl Connection {
             if ready > 0 {
                 first.get_or_insert_with(Instant::now);
                 let bytes = self.take(ready);
-                ensure!(
-                    object.holds(pattern, at, bytes),
-                    WrongBytes { object, behind: at }
-                );
+                ensure!(object.holds(at, bytes), WrongBytes { object, behind: at });
                 self.count(ready);
                 at += ready;
             }
@@ -212,6 +203,10 @@ impl Connection {
     }
 
     fn collect(&mut self, mut length: u64, into: &mut Vec<u8>) -> Result<()> {
+        ensure!(
+            length.saturating_add(into.len() as u64) <= MAX_DOCUMENT_BYTES,
+            "the answer is too long"
+        );
         while length > 0 {
             if self.filled.is_empty() {
                 self.more()?;
