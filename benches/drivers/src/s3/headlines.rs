@@ -3,7 +3,7 @@
 use super::rows::{Case, SECURE};
 use super::table::ratio;
 use crate::servers::minio::NAME as MINIO;
-use crate::servers::{EARLIER, ONE_PROCESS, STRONGROOM};
+use crate::servers::{EARLIER, FLOOR, ONE_PROCESS, STRONGROOM};
 use anyhow::Result;
 use bench_report::chart::{self, Group};
 use bench_report::goal::{Bound, Goal};
@@ -32,7 +32,35 @@ pub(crate) fn tables(run: &Run) -> String {
         }
         table
     });
-    Table::join(&tables)
+    let [plain, secure] = tables;
+    Table::join(&[plain, secure, floor_table(run)])
+}
+
+fn floor_table(run: &Run) -> Table {
+    let mut table = Table::new(&[
+        "http; processor time with the client's, s/GB",
+        "floor",
+        "processes",
+        "MinIO",
+        "processes ÷ floor",
+    ]);
+    for case in measured(run, "http").filter(|case| all_cpu(run, *case, FLOOR).is_some()) {
+        let costs = [FLOOR, STRONGROOM, MINIO].map(|server| all_cpu(run, case, server));
+        let figures = costs.into_iter().chain([above_floor(run, case)]);
+        table.row(&title(case), figures.map(|figure| cell(figure, 2)));
+    }
+    table
+}
+
+/// The processor time for each GB, of the server and the client together.
+fn all_cpu(run: &Run, case: Case, server: &str) -> Option<f64> {
+    let of =
+        |sample: &Sample| Some(sample.cpu_a_gb()? + sample.client_cpu * 1e9 / sample.bytes as f64);
+    Some(run.figure(&case.id(), server, of)?.median)
+}
+
+fn above_floor(run: &Run, case: Case) -> Option<f64> {
+    Some(all_cpu(run, case, STRONGROOM)? / all_cpu(run, case, FLOOR)?)
 }
 
 fn cells(run: &Run, case: Case) -> Vec<String> {
@@ -70,7 +98,12 @@ pub(crate) fn goals(run: &Run) -> Vec<Goal> {
             .zip(cpu(run, case, EARLIER))
             .map(|(own, earlier)| own / earlier),
     });
-    speeds.chain(costs).collect()
+    let floors = Case::all().filter(Case::has_floor).map(|case| Goal {
+        what: format!("{}: processor time ÷ the floor", title(case)),
+        bound: Bound::AtMost(1.4),
+        value: above_floor(run, case),
+    });
+    speeds.chain(floors).chain(costs).collect()
 }
 
 fn speed_goal(run: &Run, case: Case, wanted: f64) -> Goal {

@@ -22,8 +22,8 @@ use crate::GuidedBuild;
 use crate::disk::{self, DISK};
 use crate::programs::{Given, Programs};
 use crate::servers::{
-    Audit, EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, Server, default_cache_mib, garage, minio,
-    seaweedfs,
+    Audit, EARLIER, FLOOR, ONE_PROCESS, REFERENCE, STRONGROOM, Server, default_cache_mib, garage,
+    minio, seaweedfs,
 };
 use anyhow::{Result, ensure};
 use bench_report::{Run, goal, print};
@@ -45,7 +45,7 @@ pub struct Options {
     /// Also measure another S3 server
     #[arg(long, value_name = "NAME=ENDPOINT,KEY,SECRET[,CA]")]
     peer: Vec<String>,
-    /// Leave out a server: `strongroom`, `one-process`, `reference`, `disk`, `seaweedfs`, `minio` or `garage`
+    /// Leave out a server: `strongroom`, `one-process`, `reference`, `floor`, `disk`, `seaweedfs`, `minio` or `garage`
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     without: Vec<String>,
     /// Only these servers
@@ -162,6 +162,7 @@ impl Options {
             STRONGROOM,
             ONE_PROCESS,
             REFERENCE,
+            FLOOR,
             DISK,
             seaweedfs::NAME,
             minio::NAME,
@@ -241,6 +242,9 @@ fn start(
     }
     if options.wants(REFERENCE) {
         servers.push(Server::reference(&programs.load, folder)?);
+    }
+    if options.wants(FLOOR) {
+        servers.push(Server::floor(&programs.load, &folder.join(FLOOR))?);
     }
     if options.wants(seaweedfs::NAME) {
         servers.push(seaweedfs::start(

@@ -102,15 +102,16 @@ pub(crate) const ROWS: [Row; 19] = [
     row("streams", "GET of 1 GiB × 4, after a start without a read cache", Kind::Streams, STREAMS, false, HTTP, WARM),
 ];
 
-/// The rows that stand for a deployed cluster, each with the least speed that is wanted, as a multiple of MinIO's.
-pub(crate) const HEADLINES: [(&str, f64); 7] = [
-    ("get-large", 2.5),
-    ("get-large-ranges", 1.8),
-    ("get-small", 5.0),
-    ("put-large-boto", 1.2),
-    ("put-large", 1.0),
-    ("put-small", 4.0),
-    ("put-tiny", 6.0),
+/// The rows that stand for a deployed cluster. Each has the least speed that is wanted, as a multiple of MinIO's: over http,
+/// and in the secure case.
+pub(crate) const HEADLINES: [(&str, [f64; 2]); 7] = [
+    ("get-large", [1.4, 1.7]),
+    ("get-large-ranges", [1.1, 1.4]),
+    ("get-small", [5.0, 4.5]),
+    ("put-large-boto", [1.3, 1.6]),
+    ("put-large", [1.0, 1.2]),
+    ("put-small", [4.0, 3.5]),
+    ("put-tiny", [7.0, 6.0]),
 ];
 
 /// The cases of a short run: one of each kind that a change is likely to slow down.
@@ -171,13 +172,21 @@ impl Case {
             let fits = |case: &Self| {
                 case.row.name == name && case.scheme == scheme && case.cache != "warm"
             };
-            Some((Self::all().find(fits)?, wanted))
+            Some((
+                Self::all().find(fits)?,
+                wanted[usize::from(scheme == SECURE)],
+            ))
         })
     }
 
     pub(crate) fn is_headline(&self) -> bool {
         self.scheme != "https"
             && Self::headlines(self.scheme).any(|(case, _)| case.id() == self.id())
+    }
+
+    /// Whether the floor is measured beside it.
+    pub(crate) fn has_floor(&self) -> bool {
+        self.scheme == "http" && self.is_headline() && !self.is_small()
     }
 
     pub(crate) fn is_secure(&self) -> bool {

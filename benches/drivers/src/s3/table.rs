@@ -2,7 +2,7 @@
 
 use super::rows::{Case, Kind};
 use crate::disk::{self, DISK};
-use crate::servers::{EARLIER, ONE_PROCESS, REFERENCE, STRONGROOM, garage, seaweedfs};
+use crate::servers::{EARLIER, FLOOR, ONE_PROCESS, REFERENCE, STRONGROOM, garage, seaweedfs};
 use anyhow::Result;
 use bench_report::chart::{self, Group};
 use bench_report::{Run, Sample, Table, cell};
@@ -79,8 +79,8 @@ pub(crate) fn chart(run: &Run) -> Result<String> {
 /// The fastest other store in a case, and its speed.
 pub(crate) fn fastest_peer<'r>(run: &'r Run, case: &str) -> Option<(&'r str, f64)> {
     let peers = run.cases.get(case)?.keys().map(String::as_str);
-    let peers =
-        peers.filter(|name| ![STRONGROOM, ONE_PROCESS, EARLIER, REFERENCE, DISK].contains(name));
+    let peers = peers
+        .filter(|name| ![STRONGROOM, ONE_PROCESS, EARLIER, REFERENCE, FLOOR, DISK].contains(name));
     let speeds = peers.filter_map(|name| Some((name, run.speed(case, name)?.median)));
     speeds.max_by(|(_, one), (_, other)| one.total_cmp(other))
 }

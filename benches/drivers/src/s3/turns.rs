@@ -9,7 +9,7 @@ use crate::disk::{self, DISK, DiskCase};
 use crate::programs::Programs;
 use crate::sample;
 use crate::servers::lost::Lost;
-use crate::servers::{REFERENCE, Server};
+use crate::servers::{FLOOR, REFERENCE, Server};
 use anyhow::{Context, Result, ensure};
 use bench_report::{Run, Sample};
 use std::fs;
@@ -60,7 +60,7 @@ impl Bench {
         for server in &self.servers {
             server.prepare(&self.load)?;
             for ((clients, work), small) in rows::filling(self.sizes).iter().zip([false, true]) {
-                if reads(small) && server.name != REFERENCE {
+                if reads(small) && server.name != REFERENCE && !(small && server.name == FLOOR) {
                     let scheme = ["http", "https"]
                         .into_iter()
                         .find(|s| server.endpoint(s).is_some());
@@ -211,6 +211,7 @@ fn lookups(cluster: &Server) -> Result<[f64; 2]> {
 /// Only Strongroom can lose disks here, and only the memory of processes that were started here is known.
 fn concerns(case: Case, server: &Server) -> bool {
     let kind = match case.row.kind {
+        _ if server.name == FLOOR => case.has_floor(),
         Kind::Degraded => server.is_strongroom(),
         Kind::Streams => !server.processes().is_empty(),
         _ => true,

@@ -64,7 +64,15 @@ impl Guarded {
 
     /// Starts a program, and waits until it prints `ready`. Returns the lines before that.
     pub(crate) fn until_ready(command: &mut Command) -> Result<(Self, Vec<String>)> {
-        let mut guarded = Self::start(command.stdout(Stdio::piped()), None)?;
+        Self::until_ready_in(command, None)
+    }
+
+    /// The same for a child with a folder, as in [`Self::start`].
+    pub(crate) fn until_ready_in(
+        command: &mut Command,
+        folder: Option<PathBuf>,
+    ) -> Result<(Self, Vec<String>)> {
+        let mut guarded = Self::start(command.stdout(Stdio::piped()), folder)?;
         let out = guarded.child.stdout.take().context("no standard output")?;
         let mut printed = Vec::new();
         for line in BufReader::new(out).lines() {

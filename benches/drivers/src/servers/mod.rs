@@ -21,6 +21,8 @@ pub(crate) const ONE_PROCESS: &str = "one-process";
 /// Another program as `strongroom dev`.
 pub(crate) const EARLIER: &str = "earlier";
 pub(crate) const REFERENCE: &str = "reference";
+/// The least work that large objects need.
+pub(crate) const FLOOR: &str = "floor";
 const BUCKET: &str = "bench";
 /// From the start of a server to its first answer.
 pub(crate) const READY_WITHIN: Duration = Duration::from_secs(90);
@@ -130,9 +132,29 @@ impl Server {
         )
     }
 
-    /// The same, started by this command.
+    /// The load program's floor, with its files in a folder that is removed with it.
+    pub(crate) fn floor(load: &Path, folder: &Path) -> Result<Self> {
+        let mut command = Command::new(load);
+        let started =
+            Guarded::until_ready_in(command.arg("floor").arg(folder), Some(folder.to_owned()))?;
+        Ok(Self {
+            name: FLOOR.into(),
+            ..Self::of_load_program(started, None)?
+        })
+    }
+
+    /// The reference, started by this command.
     pub(crate) fn reference_by(command: &mut Command, certificate: &Path) -> Result<Self> {
-        let (child, printed) = Guarded::until_ready(command)?;
+        Self::of_load_program(
+            Guarded::until_ready(command)?,
+            Some(certificate.join("cert.pem")),
+        )
+    }
+
+    fn of_load_program(
+        (child, printed): (Guarded, Vec<String>),
+        ca: Option<PathBuf>,
+    ) -> Result<Self> {
         let find = |name: &str| {
             let line = printed.iter().find_map(|line| line.strip_prefix(name));
             line.map(|url| url.trim().to_owned())
@@ -141,7 +163,7 @@ impl Server {
             name: REFERENCE.into(),
             http: Some(find("s3 ").context("the reference names no address")?),
             https: find("s3-tls "),
-            ca: Some(certificate.join("cert.pem")),
+            ca,
             access_key: "reference".into(),
             secret_key: "reference".into(),
             bucket: BUCKET.into(),
