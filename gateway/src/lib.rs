@@ -47,8 +47,9 @@ mod xml;
 pub use admin::health::{DrainSignal, HealthServer};
 pub use admin::policy_check::{CHANGED_AT_LEVEL, PolicyCheck, PolicyFinding, has_own_policy};
 pub use admin::{
-    AddedNode, AdminApi, AdminError, AdminOperations, CheckRequest, ClusterSetup, GroupCount,
-    IssuedKey, MetricsRecorder, RemoveOrphansRequest, ReplaceRequest, ReplacementDisk,
+    AddedNode, AdminApi, AdminError, AdminOperations, CheckRequest, ClusterSetup, DiskBench,
+    GroupCount, IssuedKey, LinkBench, MAX_BENCH_SECONDS, MeasuredDisk, MeasuredLink,
+    MetricsRecorder, RemoveOrphansRequest, ReplaceRequest, ReplacementDisk, S3Addresses,
     ScrubRequest, SetupFuture, StatusReporter, check_user_policy, explain_refusal, metric_help,
 };
 pub use auth::authenticator::Authenticator;

@@ -91,6 +91,7 @@ impl Gateway {
                 region,
             );
             let users = Arc::new(ActiveUsers::default());
+            let own_id = config.leader.as_ref().map(|leader| leader.gateway);
             let reporter = Reporter::start(
                 Arc::clone(&users),
                 Arc::clone(&client),
@@ -153,6 +154,11 @@ impl Gateway {
                 listeners.start(listener, move |_| s3.clone());
             }
             if let Some((listener, routes)) = admin {
+                let routes = routes.with_s3(admin::S3Addresses {
+                    gateway: own_id,
+                    http: addresses.s3,
+                    https: addresses.s3_tls,
+                });
                 listeners.start(listener, move |holder: Option<&PeerCertificate>| {
                     TowerToHyperService::new(routes.for_caller(holder))
                 });

@@ -37,6 +37,7 @@ pub use volumes::{accounts, index, plan, store};
 pub use disks::inventory::read_inventory;
 pub use disks::manager::{AdmitError, WatchConfig};
 pub use disks::open_disk::queue::DeleteError;
+pub use disks::open_disk::speed::{DiskSpeed, SpeedError};
 pub use disks::sysfs::block_device;
 pub use format::stamp::Stamp;
 pub use node::{DiskDevice, DiskFolder, InventoryEntry, Node, NodeConfig};

@@ -12,6 +12,7 @@ use crate::disks::identify::DiskSource;
 use crate::disks::manager::{AdmitError, DiskManager, WatchConfig};
 use crate::disks::open_disk::DiskHandle;
 use crate::disks::open_disk::queue::{Allowance, DeleteError};
+use crate::disks::open_disk::speed::{DiskSpeed, SpeedError};
 use crate::disks::open_disk::throttle::BackgroundThrottle;
 use crate::disks::registry::{DiskLocation, DiskRegistry};
 use crate::disks::suspects::SuspectShards;
@@ -434,6 +435,19 @@ impl Node {
 
     fn open_disk(&self, disk: DiskId) -> Option<Arc<DiskHandle>> {
         self.disks().open_disks.get(&disk).map(Arc::clone)
+    }
+
+    /// Writes to a disk, reads from it, and reads at random, each for this long. No stored data is touched.
+    ///
+    /// # Errors
+    /// When the disk does not serve, is full, or fails meanwhile.
+    pub async fn measure_disk(
+        &self,
+        disk: DiskId,
+        time: Duration,
+    ) -> Result<DiskSpeed, SpeedError> {
+        let open_disk = self.open_disk(disk).ok_or(SpeedError::NotServing)?;
+        open_disk.measure_speed(time).await
     }
 
     pub(crate) fn readable_disk(&self, disk: DiskId) -> Result<Arc<DiskHandle>, ReadError> {

@@ -11,6 +11,7 @@
 //! cli/           what commands share: their client, their arguments and their output
 //! server/        one server as a process, or all of them in `strongroom dev`
 //! status/        the status of a cluster: its verdict, its words and its metrics
+//! load/          the S3 client that loads a store
 //! root-key/      where the root key of a metadata server comes from
 //! s3-endpoint/   the client of other S3 stores
 //! host/          the process, its files, and text for people
@@ -97,6 +98,8 @@ enum Command {
     Metrics(cluster_commands::state::metrics::Options),
     /// Show which users, buckets and jobs use the cluster now
     Top(cluster_commands::shares::top::Options),
+    /// Measure S3, the disks and the links of the cluster, and name what limits S3
+    Bench(bench_command::Options),
     /// Set and list weights and ceilings of tenants, users and roles
     Share(cluster_commands::shares::share::Options),
     /// List, replace, drain and remove disks
@@ -151,12 +154,13 @@ impl Command {
     /// Whether its answers or errors have servers. In those of other commands, `server4` may be a bucket or a user.
     fn shows_servers(&self) -> bool {
         use Command::{
-            Audit, Check, Deploy, Disk, Events, Jobs, Maintenance, Metadata, Metrics, Rebalance,
-            Recode, Recovery, Repair, Scrub, Server, Settings, Status, Token, Upgrade,
+            Audit, Bench, Check, Deploy, Disk, Events, Jobs, Maintenance, Metadata, Metrics,
+            Rebalance, Recode, Recovery, Repair, Scrub, Server, Settings, Status, Token, Upgrade,
         };
         matches!(
             self,
             Audit(_)
+                | Bench(_)
                 | Check(_)
                 | Deploy(_)
                 | Disk(_)
@@ -233,6 +237,7 @@ fn run(command: Command) -> Result<Exit> {
         Command::Jobs(options) => cluster_commands::state::jobs::run(&options),
         Command::Console(options) => console::run(&options),
         Command::Metrics(options) => cluster_commands::state::metrics::run(&options),
+        Command::Bench(options) => bench_command::run(&options),
         Command::Top(options) => cluster_commands::shares::top::run(&options),
         Command::Share(options) => cluster_commands::shares::share::run(options),
         Command::Disk(options) => cluster_commands::disks::disk::run(options),

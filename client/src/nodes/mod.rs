@@ -31,7 +31,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::{Mutex, RwLock};
 use rpc::AddressResolver;
-use rpc::bulk::PoolLimits;
+use rpc::bulk::{ConnectionPool, PoolLimits};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -155,6 +155,12 @@ impl StorageNodes {
     pub fn node_of_disk(&self, disk: DiskId) -> Option<NodeId> {
         let known = self.known.read();
         known.disks.get(&disk).copied()
+    }
+
+    /// The connections to a server that has disks. `None` for any other server.
+    pub async fn connections_to(&self, node: NodeId) -> Option<Arc<ConnectionPool>> {
+        self.expected_disks().await.get(&node)?;
+        Some(Arc::clone(&self.remote_node(node)?.pool))
     }
 
     /// What is wrong with the links to the servers.

@@ -23,7 +23,7 @@ use types::{ClusterId, DiskId, NodeId, ShardKey, codec};
 
 /// One storage server.
 pub struct RemoteStorageNode {
-    pool: Arc<ConnectionPool>,
+    pub(super) pool: Arc<ConnectionPool>,
     batches: ReadBatches,
 }
 

@@ -14,6 +14,7 @@
 //! /buckets, /tenants                          usage and quotas (see `usage`)
 //! /buckets/ID/datasets                        data set versions of a bucket (see `datasets`)
 //! /disks, /check, /scrub                      operations on disks (see `operations`)
+//! /bench                                      measurements (see `bench`)
 //! /nodes, /groups                             of `strongroom dev` (see `cluster_setup`)
 //! ```
 //!
@@ -21,6 +22,7 @@
 //! monitor's certificate can read the state of the process, and nothing else.
 
 mod accounts;
+mod bench;
 mod cluster_setup;
 mod datasets;
 pub(crate) mod health;
@@ -52,6 +54,7 @@ use types::wire::{AccountService, UsageService};
 use types::{HostAddress, NodeId, TenantId};
 
 pub use accounts::{AdminError, IssuedKey, explain_refusal};
+pub use bench::{DiskBench, LinkBench, MAX_BENCH_SECONDS, MeasuredDisk, MeasuredLink, S3Addresses};
 pub use cluster_setup::{AddedNode, ClusterSetup, GroupCount, SetupFuture};
 pub use metric_descriptions::metric_help;
 pub use operations::{
@@ -141,6 +144,14 @@ pub(crate) struct AdminRoutes {
 }
 
 impl AdminRoutes {
+    /// Also tells operators where this process serves S3.
+    pub(crate) fn with_s3(self, addresses: S3Addresses) -> Self {
+        Self {
+            operators: self.operators.merge(bench::s3_router(addresses)),
+            ..self
+        }
+    }
+
     /// The routes for a client. `None`: there is no admission policy, and every client that TLS accepts is an operator.
     pub(crate) fn for_caller(&self, holder: Option<&PeerCertificate>) -> Router {
         match holder {
@@ -201,6 +212,7 @@ pub(crate) fn router_without_accounts(
         operators: reads
             .clone()
             .merge(cluster_setup::router(operations.setup()))
+            .merge(bench::router(Arc::clone(&operations)))
             .merge(operations::router(operations)),
         monitors: reads
             .fallback(refuse_change)

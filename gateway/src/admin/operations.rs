@@ -13,6 +13,7 @@
 //! A refusal is an [`AdminError`](super::AdminError).
 
 use super::accounts::conflict;
+use super::bench::{MeasuredDisk, MeasuredLink};
 use super::cluster_setup::ClusterSetup;
 use axum::Router;
 use axum::body::Bytes;
@@ -24,8 +25,9 @@ use axum::routing::{get, post};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use types::DiskId;
+use std::time::Duration;
 use types::wire::inventory::DiskInventory;
+use types::{DiskId, NodeId};
 
 /// The longest body of a request.
 const MAX_BODY_BYTES: usize = 16 << 10;
@@ -112,6 +114,19 @@ pub trait AdminOperations: Send + Sync + 'static {
     /// The progress of the scrub of each disk.
     fn scrub_progress(&self) -> BoxFuture<'_, serde_json::Value> {
         Box::pin(std::future::ready(serde_json::Value::Null))
+    }
+    /// Measures all disks of this process, with this much time for each step.
+    fn bench_disks(&self, _time: Duration) -> BoxFuture<'_, Result<Vec<MeasuredDisk>, String>> {
+        refuse_here(NO_DISKS)
+    }
+    /// Measures the links to these storage servers for this long, in one direction.
+    fn bench_links<'a>(
+        &'a self,
+        _servers: &'a [NodeId],
+        _sending: bool,
+        _time: Duration,
+    ) -> BoxFuture<'a, Result<Vec<MeasuredLink>, String>> {
+        refuse_here("only a gateway that is a process of its own measures links")
     }
     /// The way to the metadata servers, if they are in this process.
     fn setup(&self) -> Option<Arc<dyn ClusterSetup>> {

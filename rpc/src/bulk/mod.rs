@@ -11,12 +11,14 @@
 mod body;
 mod callers;
 mod exchange;
+mod link_speed;
 mod listener;
 mod pool;
 mod turns;
 
 pub use body::{ReadBodyError, declared_length, next_piece, read_body};
 pub use exchange::BulkRequest;
+pub use link_speed::{Direction, LinkSpeedError, WithLinkSpeed};
 pub use listener::{BulkLimits, BulkListener};
 pub use pool::{ConnectionPool, PoolLimits};
 

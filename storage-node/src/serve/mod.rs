@@ -21,7 +21,7 @@ use ca::{Credentials, Role};
 use handler::RequestHandler;
 use machine::Machine;
 use rpc::Service;
-use rpc::bulk::{BulkLimits, BulkListener};
+use rpc::bulk::{BulkLimits, BulkListener, WithLinkSpeed};
 use std::io;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -149,6 +149,7 @@ impl ShardServer {
         };
         let tls = credentials.mutual_tls_server(roles)?;
         let requests = Arc::new(RequestHandler::new(shards, extra_services, &limits));
+        let requests = Arc::new(WithLinkSpeed(requests));
         let listener = BulkListener::bind(address, tls, requests, limits.bulk).await;
         let listener = listener.map_err(|source| ServeError::Listen { address, source })?;
         Ok(Self(listener))

@@ -132,6 +132,7 @@ mod tests {
         ("gateway/src/s3/frontend/label_header.rs", 1),
         ("metadata/raft/src/network/wire_server/snapshots.rs", 1),
         ("metadata/core/src/server/mod.rs", 1),
+        ("rpc/src/bulk/link_speed.rs", 1),
         ("rpc/src/calls/channel.rs", 1),
         ("rpc/src/calls/http2.rs", 1),
         ("rpc/src/connection/accept.rs", 1),
@@ -142,6 +143,7 @@ mod tests {
         ("metadata/service/src/recovery/disk_copy/reader.rs", 1),
         ("metadata/service/src/registrar/backups.rs", 1),
         ("metadata/state/src/store/full_digest.rs", 1),
+        ("strongroom/server/src/admin/bench.rs", 1),
         ("strongroom/server/src/traces.rs", 1),
         // They open or close one disk, which does not serve meanwhile.
         ("disk/src/engine/uring/ring/read_ring.rs", 1),

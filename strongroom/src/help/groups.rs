@@ -50,6 +50,7 @@ pub(super) const GROUPS: &[Group] = &[
             ("events", &["", "500 --kind failure"]),
             ("jobs", &["", "node2"]),
             ("top", &[""]),
+            ("bench", &["", "--only disks,links", "--hosts 4", "join"]),
             ("console", &[""]),
             ("metrics", &["--all strongroom_certificate_"]),
             ("support", &["bundle"]),

@@ -3,6 +3,7 @@
 mod audit;
 mod audit_archive;
 mod backups;
+mod bench;
 mod clock;
 mod commands;
 mod cut;

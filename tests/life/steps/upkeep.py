@@ -246,3 +246,23 @@ def check_jobs(life: Life, name: str) -> None:
 
     if not life.halls[name].troubles and not until(are_fine, pause=2):
         life.end(Promise.ENDS, "no job fails at a mended site", site.run("jobs").text, name)
+
+
+@step("drains", 1, lambda life: each(calm(life), ("whole", "killed")))
+def bench(life: Life, name: str, end: str) -> None:
+    """A measurement leaves no bucket, also if it is killed. The judge shows that it changes nothing else."""
+    site, line = life.sites[name], "bench --only s3,disks --seconds 1 --streams 2 --size 32MiB"
+    if end == "whole":
+        site.run(line)
+    else:
+        life.record(f"{name}: strongroom {line}, killed after its first uploads")
+        with site.begin(line) as process:
+            next((it for it in process.stderr or () if it.startswith("S3 2")), None)
+            process.kill()
+
+    def is_clean() -> bool:
+        left = site.ask("bench clean")
+        return left.ok and "strongroom-bench-" not in left.text
+
+    if not until(is_clean, 2 * PATIENCE, pause=1):
+        life.report(Promise.ENDS, "a measurement removes its bucket", site.ask("bench clean").text)

@@ -17,6 +17,7 @@ pub(crate) mod queue;
 pub(crate) mod read_errors;
 mod reads;
 mod reclaim;
+pub(crate) mod speed;
 pub(crate) mod state_file;
 pub(crate) mod throttle;
 pub(crate) mod unlinked;
@@ -105,6 +106,8 @@ pub(crate) struct DiskHandle {
     checks: tokio::sync::Mutex<JoinSet<()>>,
     /// Held by the probe that uses the disk's one block for probes.
     probing: tokio::sync::Mutex<()>,
+    /// Held while its speed is measured.
+    measuring: tokio::sync::Mutex<()>,
     pub(crate) opened_at: Instant,
 }
 
@@ -193,6 +196,7 @@ impl DiskHandle {
             reclaiming: ReclaimState::default(),
             checks: tokio::sync::Mutex::default(),
             probing: tokio::sync::Mutex::default(),
+            measuring: tokio::sync::Mutex::default(),
             opened_at: Instant::now(),
         }
     }

@@ -31,6 +31,8 @@ const DISCOVER_AFTER: Duration = Duration::from_secs(1);
 /// How much longer than a gateway a command waits for a leader that is only busy.
 const BUSY_LEADER_OVERTIME: Duration = Duration::from_secs(50);
 
+const DEFAULT_FILE: &str = "strongroom-data/profile.toml";
+
 pub type MetadataAddresses = BTreeMap<NodeId, HostAddress>;
 
 /// The cluster of a command, and how the answer is printed.
@@ -42,7 +44,7 @@ pub struct Cluster {
         global = true,
         value_name = "FILE",
         env = "STRONGROOM_CLUSTER",
-        default_value = "strongroom-data/profile.toml"
+        default_value = DEFAULT_FILE
     )]
     cluster: PathBuf,
     /// Print the answer as JSON
@@ -53,6 +55,11 @@ pub struct Cluster {
 impl Cluster {
     pub fn file(&self) -> &Path {
         &self.cluster
+    }
+
+    /// Whether the user has named a connection file, or the default one exists.
+    pub fn is_named(&self) -> bool {
+        self.cluster != Path::new(DEFAULT_FILE) || self.cluster.exists()
     }
 
     /// The same, by another connection file.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use http_body::Frame;
 use http_body_util::StreamBody;
 use reqwest::{Method, StatusCode};
-use s3_endpoint::{CredentialError, S3Answer, S3Endpoint, S3Refusal, TIMEOUT};
+use s3_endpoint::{CredentialError, S3Answer, S3Endpoint, S3Refusal, Signer, TIMEOUT};
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -60,6 +60,15 @@ impl S3Client {
 
     pub fn address(&self) -> String {
         self.endpoint.address()
+    }
+
+    pub fn endpoint(&self) -> &S3Endpoint {
+        &self.endpoint
+    }
+
+    /// As [`S3Endpoint::signer`].
+    pub fn signer(&self) -> Result<Signer> {
+        self.runtime.block_on(self.endpoint.signer())
     }
 
     /// Sends a request about a bucket, and returns the answer.

@@ -1,12 +1,16 @@
 //! What an operator may do to the disks of a running cluster: replace one, check all, remove orphans, scrub.
 
+use super::bench;
 use crate::disk_folders::folders::{self, DiskFolders};
 use anyhow::{Context, Result, bail};
 use client::{ScrubReport, StorageNodes};
 use cluster_status::disk_check::DiskCheck;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use gateway::{CheckRequest, ClusterSetup, RemoveOrphansRequest, ReplaceRequest, ScrubRequest};
+use gateway::{
+    CheckRequest, ClusterSetup, MeasuredDisk, MeasuredLink, RemoveOrphansRequest, ReplaceRequest,
+    ScrubRequest,
+};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -206,6 +210,10 @@ impl gateway::AdminOperations for DiskOperations {
         .boxed()
     }
 
+    fn bench_disks(&self, time: Duration) -> BoxFuture<'_, Result<Vec<MeasuredDisk>, String>> {
+        bench::disks(&self.node, self.server, &*self.upkeep, time).boxed()
+    }
+
     fn setup(&self) -> Option<Arc<dyn ClusterSetup>> {
         self.setup.clone()
     }
@@ -244,6 +252,17 @@ impl RemoteDisks {
 }
 
 impl gateway::AdminOperations for RemoteDisks {
+    fn bench_links<'a>(
+        &'a self,
+        servers: &'a [NodeId],
+        sending: bool,
+        time: Duration,
+    ) -> BoxFuture<'a, Result<Vec<MeasuredLink>, String>> {
+        bench::links(&self.0, servers, sending, time)
+            .map(Ok)
+            .boxed()
+    }
+
     fn replace(&self, lost: DiskId, _: ReplaceRequest) -> BoxFuture<'_, Result<DiskId, String>> {
         self.refuse(lost)
     }

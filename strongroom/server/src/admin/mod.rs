@@ -1,5 +1,6 @@
 //! The process's side of the admin API: status, readiness, metrics, and operations on disks.
 
+mod bench;
 pub(crate) mod disk_operations;
 pub(crate) mod empty_disks;
 pub(crate) mod name_cache;
