@@ -7,12 +7,15 @@
 use crate::disks::Disks;
 use crate::links::Links;
 use crate::s3::step::{Outcome, Step};
+use cli::client::server_names::named;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use types::profile::Profile;
 
 /// From this use on, a part is the limit.
 const USED_UP: f64 = 0.8;
+/// If a link would have had to carry this many times what it can, the requests have gone around it.
+const AVOIDED: f64 = 1.5;
 /// Of the processes on one machine, so many are named.
 const MAX_NAMES: usize = 3;
 
@@ -77,18 +80,24 @@ fn compared(step: Step, outcome: &Outcome, hardware: Hardware<'_>) -> Vec<(Strin
             }
         }
     });
-    let of_links = links.map(|links| match step.writes() {
-        true => bytes / links.together.to_storage,
-        false => bytes / links.together.to_gateways,
-    });
-    let parts = [
-        ("the disks", of_disks),
-        ("the links between gateways and storage servers", of_links),
-    ];
+    let mut parts = Vec::from_iter(of_disks.map(|used| ("the disks".to_owned(), used)));
+    if let Some(links) = links {
+        let used = bytes / links.together.for_requests(step.writes());
+        parts.push((
+            "the links between gateways and storage servers".to_owned(),
+            used,
+        ));
+        // Shards are spread by disks, so one slow link holds up all uploads, whatever the others could carry.
+        let disks: usize = links.storage.iter().map(|link| link.disks).sum();
+        for link in &links.storage {
+            let used =
+                bytes * link.disks as f64 / disks as f64 / link.rates.for_requests(step.writes());
+            if used < AVOIDED {
+                parts.push((named(&format!("the link of {}", link.server)), used));
+            }
+        }
+    }
     parts
-        .into_iter()
-        .filter_map(|(part, used)| Some((part.to_owned(), used?)))
-        .collect()
 }
 
 fn watched(outcome: &Outcome) -> Vec<(String, f64)> {
@@ -109,8 +118,8 @@ fn watched(outcome: &Outcome) -> Vec<(String, f64)> {
         );
         let owner = match others.len() {
             0 => name.clone(),
-            1..MAX_NAMES => format!("{name}, on one machine with {}", others.join(" and ")),
-            more => format!("{name}, on one machine with {more} other processes"),
+            1..MAX_NAMES => format!("the machine of {name} and {}", others.join(" and ")),
+            more => format!("the machine of {name} and {more} other processes"),
         };
         parts.extend(
             busy.interface
@@ -125,7 +134,7 @@ fn watched(outcome: &Outcome) -> Vec<(String, f64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::links::Rates;
+    use crate::links::{Link, Rates};
     use gateway::MeasuredDisk;
     use machine::Busy;
     use types::profile::DiskClass;
@@ -261,6 +270,46 @@ mod tests {
             assert_ne!(
                 find(step, &outcome, Some(hardware)).unwrap().part,
                 "the disks"
+            );
+        }
+    }
+
+    /// Method: three servers with two disks each. One has a link of 50 bytes a second, and gets a third of the shards.
+    #[test]
+    fn one_slow_link_is_the_limit_unless_it_was_avoided() {
+        let rates = |bytes| Rates {
+            to_storage: bytes,
+            to_gateways: bytes,
+        };
+        let link = |(server, bytes)| Link {
+            server: NodeId::new(server),
+            disks: 2,
+            rates: rates(bytes),
+        };
+        let links = Links {
+            gateways: Vec::new(),
+            storage: [(4, 50.0), (5, 5000.0), (6, 5000.0)].map(link).into(),
+            together: rates(10_000.0),
+            failures: Default::default(),
+        };
+        let hardware = Hardware {
+            profile: "4+2".parse().unwrap(),
+            disks: None,
+            links: Some(&links),
+        };
+        for (step, bytes, is_limit) in [
+            (Step::PutLarge, 95, true),
+            (Step::PutLarge, 30, false),
+            (Step::GetLarge, 900, false),
+        ] {
+            let mut outcome = Outcome::default();
+            outcome.seconds = 1.0;
+            outcome.gateways.insert("edge".to_owned(), bytes);
+            let found = find(step, &outcome, Some(hardware)).unwrap();
+            assert_eq!(
+                found.is_limit && found.part == "the link of server4",
+                is_limit,
+                "{found:?}"
             );
         }
     }

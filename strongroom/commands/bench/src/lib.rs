@@ -39,7 +39,7 @@ pub struct Options {
     /// Measure only these parts [default: all that your files and credentials allow]
     #[arg(long, value_name = "PART", value_delimiter = ',')]
     only: Vec<Part>,
-    /// How long each step takes at most
+    /// For how long each step begins new requests
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=MAX_BENCH_SECONDS))]
     seconds: u64,
     #[command(flatten)]
@@ -109,7 +109,10 @@ fn measure(options: &Options) -> Result<()> {
         let failures = &mut report.failures;
         match s3::lead(&options.load, seconds, gateways, servers.as_ref(), failures) {
             Ok(s3) => report.s3 = Some(s3),
-            Err(error) => failures.push(format!("S3 was not measured: {error:#}")),
+            Err(error) => {
+                eprintln!("S3: {error:#}");
+                failures.push(format!("S3 was not measured: {error:#}"));
+            }
         }
     } else if wants(Part::S3) {
         report.left_out(

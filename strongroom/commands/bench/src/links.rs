@@ -23,6 +23,8 @@ pub(crate) struct Links {
 #[derive(Serialize)]
 pub(crate) struct Link {
     pub(crate) server: NodeId,
+    #[serde(skip)]
+    pub(crate) disks: usize,
     #[serde(flatten)]
     pub(crate) rates: Rates,
 }
@@ -32,6 +34,16 @@ pub(crate) struct Link {
 pub(crate) struct Rates {
     pub(crate) to_storage: f64,
     pub(crate) to_gateways: f64,
+}
+
+impl Rates {
+    pub(crate) fn for_requests(self, are_uploads: bool) -> f64 {
+        if are_uploads {
+            self.to_storage
+        } else {
+            self.to_gateways
+        }
+    }
 }
 
 /// `None` if the cluster has no such links.
@@ -63,6 +75,7 @@ pub(crate) fn measure(servers: &Servers, seconds: u64) -> Option<Links> {
         let server = one[0].node?;
         Some(Link {
             server,
+            disks: 0,
             rates: between(&one[0].name, one, &storage, alone),
         })
     });
@@ -71,6 +84,7 @@ pub(crate) fn measure(servers: &Servers, seconds: u64) -> Option<Links> {
         let server = one.node?;
         Some(Link {
             server,
+            disks: one.disks,
             rates: between(&one.name, &servers.gateways, &[server], alone),
         })
     });

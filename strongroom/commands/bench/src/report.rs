@@ -17,6 +17,8 @@ use types::wording::plural;
 
 /// A step that is shorter measures mostly its own start.
 const MIN_SECONDS: f64 = 0.5;
+/// Processors that are so busy without the load have other work.
+const BUSY_BEFORE: f64 = 0.3;
 
 #[derive(Default)]
 pub(crate) struct Report {
@@ -52,6 +54,15 @@ impl Report {
             .any(|(_, outcome, _)| outcome.seconds < MIN_SECONDS)
         {
             self.notes.push("A step ran out of objects within half a second, so its figures are rough: raise --size and --seconds".to_owned());
+        }
+        let before = self.s3.iter().flat_map(|s3| &s3.before);
+        let busiest =
+            before.max_by(|(_, one), (_, other)| one.processors.total_cmp(&other.processors));
+        if let Some((name, busy)) = busiest.filter(|(_, busy)| busy.processors >= BUSY_BEFORE) {
+            self.notes.push(format!(
+                "The machine of {name} was {:.0} % busy before the run. Other work lowers the figures, and can hide the real limit",
+                busy.processors * 100.0
+            ));
         }
         let problems = Vec::from_iter(self.problems().iter().map(|problem| named(problem)));
         if json {
@@ -102,7 +113,11 @@ impl Report {
                 let speeds = disks
                     .of_class(class)
                     .map(|it| (it.disk.to_string(), [it.written_bytes, it.read_bytes]));
-                problems.extend(much_slower(speeds.collect(), &format!("{class} disks")));
+                problems.extend(much_slower(
+                    speeds.collect(),
+                    ["writing", "reading"],
+                    &format!("{class} disks"),
+                ));
             }
         }
         if let Some(links) = &self.links {
@@ -117,7 +132,11 @@ impl Report {
                         [it.rates.to_storage, it.rates.to_gateways],
                     )
                 });
-                problems.extend(much_slower(speeds.collect(), peers));
+                problems.extend(much_slower(
+                    speeds.collect(),
+                    ["towards storage", "towards gateways"],
+                    peers,
+                ));
             }
         }
         problems
@@ -125,7 +144,7 @@ impl Report {
 }
 
 /// Those that have less than half of the median in either of two speeds.
-fn much_slower(speeds: Vec<(String, [f64; 2])>, peers: &str) -> Vec<String> {
+fn much_slower(speeds: Vec<(String, [f64; 2])>, ways: [&str; 2], peers: &str) -> Vec<String> {
     let medians = [0, 1].map(|way| {
         let mut all = Vec::from_iter(speeds.iter().map(|(_, speeds)| speeds[way]));
         all.sort_by(f64::total_cmp);
@@ -134,8 +153,9 @@ fn much_slower(speeds: Vec<(String, [f64; 2])>, peers: &str) -> Vec<String> {
     let slow = speeds.into_iter().filter_map(|(name, own)| {
         let way = (0..2).find(|way| own[*way] < medians[*way] / 2.0)?;
         Some(format!(
-            "{name} is slow: {}, and the median of the {peers} is {}",
+            "{name} is slow: {} {}, and the median of the {peers} is {}",
             speed(own[way]),
+            ways[way],
             speed(medians[way])
         ))
     });
@@ -279,7 +299,7 @@ mod tests {
             let speeds = (0..)
                 .zip(speeds)
                 .map(|(number, speeds)| (format!("disk{number}"), speeds.map(|kib| kib * 1024.0)));
-            much_slower(speeds.collect(), "disks")
+            much_slower(speeds.collect(), ["writing", "reading"], "disks")
         };
         assert_eq!(
             named(&[[100.0, 200.0], [60.0, 110.0], [900.0, 210.0]]),
@@ -287,7 +307,7 @@ mod tests {
         );
         assert_eq!(
             named(&[[100.0, 200.0], [100.0, 90.0], [100.0, 210.0]]),
-            ["disk1 is slow: 90.0 KiB/s, and the median of the disks is 200.0 KiB/s"]
+            ["disk1 is slow: 90.0 KiB/s reading, and the median of the disks is 200.0 KiB/s"]
         );
         assert_eq!(named(&[]), [""; 0]);
     }

@@ -29,6 +29,7 @@ pub(crate) struct Server {
     pub(crate) node: Option<NodeId>,
     pub(crate) name: String,
     pub(crate) api: AdminApi,
+    pub(crate) disks: usize,
 }
 
 /// The counters of each server that has told them.
@@ -87,7 +88,10 @@ impl Servers {
         Ok(Self {
             gateways,
             storage: storage
-                .map(|(api, member)| Server::new(member.map(|it| it.node), api))
+                .map(|(api, member)| Server {
+                    disks: member.as_ref().map_or(0, |it| it.disks.len()),
+                    ..Server::new(member.map(|it| it.node), api)
+                })
                 .collect(),
             listed: listed
                 .iter()
@@ -126,6 +130,7 @@ impl Server {
             name: node.map_or_else(|| api.address.to_string(), |node| named(&node.to_string())),
             node,
             api,
+            disks: 0,
         }
     }
 

@@ -72,8 +72,17 @@ impl Bucket<'_> {
 
     pub(super) fn create(&self) -> Result<()> {
         let created = self.store.0.request(&Method::PUT, &self.name, &[]);
-        created
-            .with_context(|| format!("creating the bucket {} for the measurement", self.name))?;
+        created.map_err(
+            |error| match format!("{error:#}").contains("UnknownIssuer") {
+                true => error.context(
+                    "the gateway's authority is not known; name its file in AWS_CA_BUNDLE",
+                ),
+                false => error.context(format!(
+                    "creating the bucket {} for the measurement",
+                    self.name
+                )),
+            },
+        )?;
         // For a host that is switched off during a run. The other ways of cleaning up also work without the rule.
         let rule = format!(
             "<LifecycleConfiguration><Rule><ID>bench</ID><Status>Enabled</Status><Filter><Prefix>{FOLDER}/</Prefix></Filter>\

@@ -43,7 +43,12 @@ pub(crate) fn run(options: &Options, json: bool) -> Result<()> {
         if options.after_input {
             io::copy(&mut io::stdin(), &mut io::sink())?;
         }
-        removed.extend(remove(&bucket)?.then(|| name.clone()));
+        // A run can end before it has created its bucket.
+        anyhow::ensure!(
+            remove(&bucket)? || options.after_input,
+            "there is no bucket {name}"
+        );
+        removed.push(name.clone());
     } else {
         for (bucket, age) in store.buckets()? {
             let name = bucket.name();

@@ -20,17 +20,17 @@ mod gateways;
 pub(crate) mod step;
 
 use crate::servers::Servers;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use bucket::{Bucket, Store, wait_for};
 use cli::output::json_text::write_done;
 use gateways::Gateways;
 use host::size::size;
-use machine::Machine;
+use machine::{Busy, Machine, Usage};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
-use step::{LARGE_BYTES, Load, Outcome, Plan, Step};
+use step::{LARGE_BYTES, Load, Outcome, Plan, Step, client_name};
 use types::HostAddress;
 use types::size::GIB;
 
@@ -43,6 +43,10 @@ const MAX_HOSTS: u64 = 1000;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(600);
 /// Beyond its seconds, a step may take this long for its connections and its last requests.
 const STEP_OVERTIME: Duration = Duration::from_secs(180);
+/// From then on, the user is told whom the run waits for.
+const LATE_AFTER: Duration = Duration::from_secs(5);
+/// For so long, the machines are watched before the load begins.
+const QUIET_TIME: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args)]
 #[group(id = "load")]
@@ -66,6 +70,8 @@ pub(crate) struct S3 {
     pub(crate) streams: u64,
     pub(crate) gateways: Vec<String>,
     pub(crate) steps: Vec<(Step, Outcome)>,
+    /// How busy this host and the servers were without the load.
+    pub(crate) before: Vec<(String, Busy)>,
 }
 
 impl Options {
@@ -122,11 +128,13 @@ pub(crate) fn lead(
             bytes,
         };
         let hosts = options.hosts.unwrap_or(1);
-        gather_hosts(&bucket, plan, hosts, &gateways)?;
+        let before = watch_without_load(servers);
+        let others = gather_hosts(&bucket, plan, hosts, &gateways)?;
         Ok(S3 {
             hosts,
             streams,
-            steps: run_steps(&bucket, Load::new(&gateways, plan, 0)?, hosts, servers)?,
+            steps: run_steps(&bucket, Load::new(&gateways, plan, 0)?, &others, servers)?,
+            before,
             gateways: gateways.addresses(),
         })
     })();
@@ -140,15 +148,25 @@ pub(crate) fn lead(
     measured
 }
 
+fn watch_without_load(servers: Option<&Servers>) -> Vec<(String, Busy)> {
+    let (usages, own) = (servers.map(Servers::usages), Usage::now());
+    std::thread::sleep(QUIET_TIME);
+    let own = own.until(&Usage::now()).map(|busy| (client_name(), busy));
+    own.into_iter()
+        .chain(usages.iter().flat_map(|before| before.until_now()))
+        .collect()
+}
+
+/// Returns the names of the other hosts, in the order of their ranks.
 fn gather_hosts(
     bucket: &Bucket<'_>,
     plan: Plan,
     hosts: u64,
     gateways: &Gateways<'_>,
-) -> Result<()> {
+) -> Result<Vec<String>> {
     let others = usize::try_from(hosts - 1)?;
     if others == 0 {
-        return Ok(());
+        return Ok(Vec::new());
     }
     bucket.write("plan", &plan)?;
     let gateways = gateways.addresses().join(",");
@@ -165,35 +183,58 @@ fn gather_hosts(
     })?;
     let joined = joined
         .with_context(|| format!("only {} of {hosts} hosts came within ten minutes", seen + 1))?;
-    bucket.write("hosts", &joined)
+    bucket.write("hosts", &joined)?;
+    joined
+        .iter()
+        .map(|host| Ok(bucket.read(host)?.unwrap_or_default()))
+        .collect()
 }
 
 fn run_steps(
     bucket: &Bucket<'_>,
     mut load: Load<'_>,
-    hosts: u64,
+    others: &[String],
     servers: Option<&Servers>,
 ) -> Result<Vec<(Step, Outcome)>> {
     let mut steps = Vec::new();
     for (number, step) in Step::ALL.into_iter().enumerate() {
         eprintln!("S3 {} of {}: {step}", number + 1, Step::ALL.len());
         let usages = servers.map(Servers::usages);
-        let announced = (hosts > 1).then(Instant::now);
+        let announced = (!others.is_empty()).then(Instant::now);
         bucket.write(&format!("step-{number}"), &())?;
         let mut outcome = load.run(step, announced)?;
         outcome
             .busy
             .extend(usages.iter().flat_map(|before| before.until_now()));
-        for rank in 1..hosts {
-            let result = format!("result-{number}-{rank}");
-            let result = wait_for(load.time() + STEP_OVERTIME, || bucket.read(&result))?;
-            let result: Result<Outcome, String> =
-                result.context("a host that has joined no longer answers")?;
-            outcome.add(result.map_err(|why| anyhow::anyhow!("another host has failed: {why}"))?);
+        for (rank, host) in (1..).zip(others) {
+            outcome.add(await_result(
+                bucket,
+                &format!("result-{number}-{rank}"),
+                host,
+                load.time(),
+            )?);
         }
         steps.push((step, outcome));
     }
     Ok(steps)
+}
+
+fn await_result(
+    bucket: &Bucket<'_>,
+    message: &str,
+    host: &str,
+    step_time: Duration,
+) -> Result<Outcome> {
+    let read = || bucket.read::<Result<Outcome, String>>(message);
+    let mut result = wait_for(step_time + LATE_AFTER, read)?;
+    if result.is_none() {
+        eprintln!(
+            "S3: {host} has not ended this step. If it was stopped, the run ends in three minutes, or with Ctrl-C"
+        );
+        result = wait_for(STEP_OVERTIME, read)?;
+    }
+    let result = result.with_context(|| format!("{host} no longer answers"))?;
+    result.map_err(|why| anyhow!("{host} has failed: {why}"))
 }
 
 /// Takes part in the run that waits for hosts.
@@ -209,7 +250,7 @@ pub(crate) fn join(named: &[HostAddress], json: bool) -> Result<()> {
     let own = format!("host-{:016x}", getrandom::u64()?);
     // The leader has announced the next step after this moment, so this host counts its time from it.
     let unannounced = Cell::new(Instant::now());
-    bucket.write(&own, &())?;
+    bucket.write(&own, &client_name())?;
     let ended = "the run has ended without this host";
     let hosts = await_message::<Vec<String>>(&bucket, "hosts", JOIN_TIMEOUT, &unannounced)
         .context(ended)?;

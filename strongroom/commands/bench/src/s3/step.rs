@@ -6,6 +6,7 @@ use super::gateways::Gateways;
 use anyhow::{Result, ensure};
 use gateway::MAX_BENCH_SECONDS;
 use machine::{Busy, Usage};
+use s3_endpoint::element;
 use s3_load::{Client, Connection, Framing, Object, Took, WrongBytes, in_streams};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -138,7 +139,7 @@ impl<'a> Load<'a> {
             })?;
         let mut outcome = Outcome {
             seconds: announced.unwrap_or(began).elapsed().as_secs_f64(),
-            busy: Vec::from_iter(usage.until(&Usage::now()).map(|busy| (host_name(), busy))),
+            busy: Vec::from_iter(usage.until(&Usage::now()).map(|busy| (client_name(), busy))),
             ..Outcome::default()
         };
         self.stored.clear();
@@ -206,7 +207,7 @@ fn stream(
                 outcome.failed += 1;
                 outcome
                     .failure
-                    .get_or_insert_with(|| format!("{gateway}: {error:#}"));
+                    .get_or_insert_with(|| format!("{gateway}: {}", without_xml(&error)));
                 std::thread::sleep(BACK_OFF);
             }
         }
@@ -215,7 +216,16 @@ fn stream(
     Ok((outcome, stored))
 }
 
-fn host_name() -> String {
+/// The code and the message in the place of an error's document.
+fn without_xml(error: &anyhow::Error) -> String {
+    let text = format!("{error:#}");
+    match ["Code", "Message"].map(|name| element(&text, name)) {
+        [Some(code), message] => format!("{code}: {}", message.unwrap_or_default()),
+        [None, _] => text,
+    }
+}
+
+pub(super) fn client_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     format!("the client on {}", name.trim())
 }
