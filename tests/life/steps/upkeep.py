@@ -250,7 +250,7 @@ def check_jobs(life: Life, name: str) -> None:
 
 @step("drains", 1, lambda life: each(calm(life), ("whole", "killed")))
 def bench(life: Life, name: str, end: str) -> None:
-    """A measurement leaves no bucket, also if it is killed. The judge shows that it changes nothing else."""
+    """It leaves no bucket, also if it is killed. The judge shows that nothing else changes."""
     site, line = life.sites[name], "bench --only s3,disks --seconds 1 --streams 2 --size 32MiB"
     if end == "whole":
         site.run(line)
