@@ -13,7 +13,7 @@ use time::format_description::well_known::Rfc3339;
 const NAME_PREFIX: &str = "strongroom-bench-";
 const RANDOM_DIGITS: usize = 16;
 const FOLDER: &str = "bench";
-/// Hosts begin a step at most this long after each other.
+/// A host learns of a step up to this long after it was announced.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The store that the user's S3 clients reach.
@@ -111,14 +111,14 @@ impl Bucket<'_> {
     /// `None` while nobody has written it.
     pub(super) fn read<T: DeserializeOwned>(&self, message: &str) -> Result<Option<T>> {
         let path = format!("{}/{message}", self.place());
-        match self.store.0.prepare(Method::GET, &path).persistent().send() {
-            Ok(answer) => serde_json::from_slice(&answer.body).with_context(|| {
-                format!("reading {path}; all hosts need the same version of strongroom")
-            }),
+        let answer = match self.store.0.prepare(Method::GET, &path).persistent().send() {
             Err(error) if has_code(&error, "NoSuchKey") => return Ok(None),
-            Err(error) => Err(error),
-        }
-        .map(Some)
+            answer => answer?,
+        };
+        let value = serde_json::from_slice(&answer.body).map(Some);
+        value.with_context(|| {
+            format!("reading {path}; all hosts need the same version of strongroom")
+        })
     }
 
     /// The first thousand names that begin so.
