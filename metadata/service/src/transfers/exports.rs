@@ -8,8 +8,7 @@ use metadata_core::random;
 use metadata_state::command::{NewExport, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{
-    ExportPermission, NUMBERS_PER_INCARNATION, exports_of, live_dataset, permission, protection,
-    received_by,
+    ExportPermission, exports_of, ledger_ends, live_dataset, permission, protection, received_by,
 };
 use metadata_state::queries::unsent::{MAX_NOTED, left_by};
 use metadata_state::store::{Store, StoreError};
@@ -352,20 +351,17 @@ fn sender_state(
     let Some(protection) = protection(store, bucket)?.filter(|_| is_guarded) else {
         return Ok(None);
     };
-    let (mut ledger_ends, mut replaced) = (Vec::<u64>::new(), Vec::new());
-    for row in exports_of(store, bucket)? {
-        let number = row.record.number;
-        ledger_ends.retain(|end| end / NUMBERS_PER_INCARNATION != number / NUMBERS_PER_INCARNATION);
-        ledger_ends.push(number);
-        if row.record.version == version && row.record.identity != identity && !row.is_automatic {
-            replaced.push(row.record.identity);
-        }
-    }
+    let ledger = exports_of(store, bucket)?;
+    let has_same_number = |row: &&ExportRow| {
+        row.record.version == version && row.record.identity != identity && !row.is_automatic
+    };
+    let replaced = ledger.iter().filter(has_same_number);
+    let mut replaced: Vec<_> = replaced.map(|row| row.record.identity).collect();
     replaced.dedup();
     let left_out =
         left_by(store, export).try_fold(dataset.left_out, |count, row| row.map(|_| count + 1))?;
     Ok(Some(SenderState {
-        ledger_ends,
+        ledger_ends: ledger_ends(&ledger),
         received: received_by(store, bucket, export.to)?,
         // A mirror has at most one of them under this number.
         replaced: replaced.split_off(replaced.len().saturating_sub(100)),

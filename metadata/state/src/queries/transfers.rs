@@ -10,6 +10,7 @@ use crate::tables::{
     BUCKET_USAGE, BUCKETS, BucketRow, DATASETS, DROPPED_DATASETS, DatasetRow, EXPORT_APPROVALS,
     EXPORTS, ExportRow, MIRRORS, MirrorRow, NAMED_REVISIONS, RECEIVED, SITES,
 };
+use std::collections::BTreeMap;
 use types::id::BucketId;
 use types::wire::metadata::{AUTOMATIC_VERSIONS, Bucket, MirrorStage, Protection};
 use types::wire::sites::{ExportApproval, Site};
@@ -94,6 +95,19 @@ pub fn exports_of(rows: &impl Rows, bucket: BucketId) -> Result<Vec<ExportRow>, 
         .scan(rows, &bucket.bytes())
         .map(|row| Ok(row?.1))
         .collect()
+}
+
+/// The highest number that a ledger has had from each time between two restores, in rising order.
+pub fn ledger_ends(ledger: &[ExportRow]) -> Vec<u64> {
+    let mut ends = BTreeMap::new();
+    for row in ledger {
+        for &number in row.earlier_ends.iter().chain([&row.record.number]) {
+            let end = ends.entry(number / NUMBERS_PER_INCARNATION);
+            let end = end.or_insert(number);
+            *end = number.max(*end);
+        }
+    }
+    ends.into_values().collect()
 }
 
 /// The buckets of another cluster that this bucket has mirrored, each with the last transfer that has arrived.

@@ -39,6 +39,9 @@ pub struct ExportRow {
     /// That of the bucket when the transfer began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection: Option<Protection>,
+    /// The ledger's last number from each time before a restore. Those entries may be gone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_ends: Vec<u64>,
 }
 
 /// The last news from a mirror.

@@ -91,6 +91,7 @@ pub(super) fn rows(g: &mut Samples) {
         is_automatic: false,
         destructions: 2..4,
         protection: None,
+        earlier_ends: Vec::new(),
     };
     g.check_row("export", &EXPORTS, &(BUCKET, 7), &export);
     g.check_row("carry-over", &CARRY_OVERS, &BUCKET, &86_400_000);

@@ -11,7 +11,7 @@ use crate::feature_level;
 use crate::queries::datasets::find_shown;
 use crate::queries::time::cluster_time_ms;
 use crate::queries::transfers::{
-    NUMBERS_PER_INCARNATION, exports_of, live_dataset, permission, protection,
+    NUMBERS_PER_INCARNATION, exports_of, ledger_ends, live_dataset, permission, protection,
 };
 use crate::reply::{Refusal, Reply, TransferRefusal};
 use crate::store::StoreError;
@@ -120,10 +120,8 @@ pub(super) fn begin(txn: &mut Txn<'_>, wall: WallTime, new: &NewExport) -> Apply
         }
     };
     let dataset = live_dataset(txn, bucket, id)?.ok_or(Refusal::NoSuchBucket)?;
-    let last = exports_of(txn, bucket)?
-        .last()
-        .map_or(0, |row| row.record.number);
-    let number = last
+    let mut ends = ledger_ends(&exports_of(txn, bucket)?);
+    let number = (ends.last().map_or(0, |last| *last))
         .max(u64::from(incarnation(txn)?) * NUMBERS_PER_INCARNATION)
         .saturating_add(1);
     let record = ExportRecord {
@@ -144,6 +142,9 @@ pub(super) fn begin(txn: &mut Txn<'_>, wall: WallTime, new: &NewExport) -> Apply
     if is_guarded && new.is_continuous {
         forget_attempts(txn, &record)?;
     }
+    ends.retain(|end| {
+        is_guarded && end / NUMBERS_PER_INCARNATION < number / NUMBERS_PER_INCARNATION
+    });
     let row = ExportRow {
         record,
         to: allowed.site.identity.cluster,
@@ -153,6 +154,7 @@ pub(super) fn begin(txn: &mut Txn<'_>, wall: WallTime, new: &NewExport) -> Apply
         is_automatic: AUTOMATIC.contains(txn, &(bucket, id))?,
         destructions: new.destructions.clone(),
         protection: protection(txn, bucket)?.filter(|_| is_guarded),
+        earlier_ends: ends,
     };
     EXPORTS.put(txn, &(bucket, number), &row);
     SITE_SECRETS.put(txn, &SiteSecret::export(new.id), &new.key);
