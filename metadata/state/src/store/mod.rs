@@ -93,9 +93,10 @@ pub struct StoreState {
     broken: AtomicBool,
     verified: AtomicBool,
     progress: Mutex<RowWalks>,
-    /// Rises after each change of the rows.
+    /// Rises after each change of the rows, and when the cache of read rows is discarded.
     changes: AtomicU64,
-    last_read: Mutex<ReadRows>,
+    /// `None` while a transaction or a batch has the cache.
+    last_read: Mutex<Option<ReadRows>>,
     /// Why the rows are no longer trusted.
     condemned: OnceLock<String>,
     journal: Mutex<ChangeJournal>,
@@ -185,31 +186,32 @@ impl Store {
         self.record_failure(result)
     }
 
-    fn write(&self, changes: ChangeSet, read: ReadRows, mark: &[u8]) -> Result<(), StoreError> {
+    fn write(&self, changes: ChangeSet, mut read: ReadRows, mark: &[u8]) -> Result<(), StoreError> {
         let mut head = self.head();
         let (mut digest, mut examination) = (head.digest, head.examination.take());
         let mut journal = self.journal();
         changes.0.keys().for_each(|key| journal.note(key));
         drop(journal);
-        let mut batch = self.batch_of(changes, read, &mut digest, examination.as_mut())?;
+        let mut batch = self.batch_of(changes, &mut read, &mut digest, examination.as_mut())?;
         self.bytes_written
             .fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         batch.insert(MARK.to_vec(), add_frame(MARK, &[&digest.to_bytes(), mark]));
         self.engine.apply(batch)?;
-        self.changes.fetch_add(1, Ordering::SeqCst);
+        read.leave_after_batch(self);
         *head = StoreHead::new(mark, digest, examination);
         Ok(())
     }
 
-    /// The changes for the engine. Updates the digest and the verification under way to match them.
+    /// The changes for the engine. Updates the read rows, the digest and the verification under way to match them.
     fn batch_of(
         &self,
         changes: ChangeSet,
-        mut read: ReadRows,
+        read: &mut ReadRows,
         digest: &mut RowsDigest,
         mut examination: Option<&mut VerificationScan>,
     ) -> Result<WriteBatch, StoreError> {
         let mut batch = WriteBatch::default();
+        read.forget_scans_of(&changes);
         for (key, value) in changes.0 {
             let old = read.take(self, &key)?;
             let old_pieces = old.as_deref().map_or(0, count_continuations);
@@ -220,16 +222,17 @@ impl Store {
                 digest.remove(&key, &old);
             }
             let pieces = value.as_deref().map_or(0, count_continuations);
-            match value {
+            match &value {
                 Some(value) => {
-                    digest.add(&key, &value);
-                    insert_row(&mut batch, &key, &value);
+                    digest.add(&key, value);
+                    insert_row(&mut batch, &key, value);
                 }
                 None => batch.remove(row_key(&key)),
             }
             for piece in pieces..old_pieces {
                 batch.remove(continuation_key(&key, piece));
             }
+            read.keep(key, value);
         }
         Ok(batch)
     }
@@ -266,6 +269,7 @@ impl Store {
     ) -> Result<(), E> {
         self.check_writable()?;
         self.dismiss_readers();
+        ReadRows::discard(self);
         let result = self.write_all(parts, mark);
         self.forget_counts();
         if result.is_err() {
@@ -298,7 +302,7 @@ impl Store {
                     batch
                 }
                 ReplacementPart::Changes(changes) => {
-                    self.batch_of(changes, ReadRows::default(), &mut digest, None)?
+                    self.batch_of(changes, &mut ReadRows::default(), &mut digest, None)?
                 }
             };
             let mut changes = batch.into_iter();
@@ -310,7 +314,7 @@ impl Store {
         let mut marked = WriteBatch::default();
         marked.insert(MARK.to_vec(), add_frame(MARK, &[&digest.to_bytes(), mark]));
         self.engine.apply(marked)?;
-        self.changes.fetch_add(1, Ordering::SeqCst);
+        ReadRows::discard(self);
         self.persist()?;
         *head = StoreHead::new(mark, digest, None);
         self.verified.store(true, Ordering::SeqCst);
@@ -324,7 +328,12 @@ impl Store {
     /// When the store is broken, or the new files cannot be written. The next call tries again.
     pub fn rewrite_next_slice(&self) -> Result<bool, StoreError> {
         self.check_writable()?;
-        self.engine.rewrite_next_slice()
+        let is_done = self.engine.rewrite_next_slice()?;
+        if is_done {
+            // The cache has the keys of deleted rows, too.
+            ReadRows::discard(self);
+        }
+        Ok(is_done)
     }
 
     /// Computes the digest of the stored rows now.

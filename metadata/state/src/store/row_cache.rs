@@ -22,7 +22,7 @@ const LARGE_SNAPSHOT_BYTES: u64 = 3 << 30;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowCacheConfig {
     pub engine: RowEngine,
-    /// Memory for rows. sled's table of all pages comes on top.
+    /// Memory for rows. sled's table of all pages comes on top, and so do the rows that commands have lately used.
     pub cache: ByteCount,
 }
 

@@ -467,6 +467,7 @@ fn rows_are_read_once_and_never_stale() {
     let (store, _) = Store::open_with(&InMemory, folder.path()).unwrap();
     let key = |number: u32| number.to_be_bytes().to_vec();
     commit(&store, &key(7), Some(b"first"));
+    ReadRows::discard(&store);
     let mut txn = store.begin();
     txn.fetch_ahead((0..200).map(key), txn::RowAge::Recent);
     assert_eq!(store.rows_read(), 200);

@@ -3,8 +3,8 @@
 //! A batch of log entries is applied in one transaction, so that a compare-and-set sees what earlier entries of the
 //! batch have changed. The transaction is dropped or committed as a whole.
 //!
-//! It reads each stored row once. The store needs the old value of every changed row for its digest, and gets those that
-//! the transaction has read.
+//! It reads stored rows through a cache (`read_rows.rs`). The store needs the old value of every changed row for its
+//! digest, and finds most of them there.
 
 use crate::store::read_rows::ReadRows;
 use crate::store::{ChangeSet, Store, StoreError};
@@ -48,7 +48,7 @@ impl<'s> Txn<'s> {
         Self {
             store,
             changes: BTreeMap::new(),
-            read: RefCell::new(ReadRows::of(store)),
+            read: RefCell::new(ReadRows::take_over(store)),
         }
     }
 
@@ -70,7 +70,7 @@ impl<'s> Txn<'s> {
 
     /// Ends the transaction. Its changes go to [`Store::commit`].
     pub fn into_changes(self) -> ChangeSet {
-        self.read.into_inner().leave_for_commit(self.store);
+        self.read.into_inner().leave(self.store);
         ChangeSet(self.changes)
     }
 }
@@ -89,7 +89,34 @@ impl Rows for Txn<'_> {
         }
         let changed = self.changes.range((from.clone(), to.clone()));
         let changed = changed.map(|(key, value)| (key.clone(), value.clone()));
-        with_changes(self.store.scan(from, to), changed)
+        let stored = self.store.scan(from, to).inspect(move |row| {
+            if let Ok((key, value)) = row {
+                self.read.borrow_mut().keep_scanned(key, value);
+            }
+        });
+        with_changes(Box::new(stored), changed)
+    }
+}
+
+/// The rows of a transaction, for a query that is frequent and scans only ranges of a few rows. Each range is read
+/// whole, and remembered until one of its rows changes.
+pub(crate) struct ShortScans<'t, 's>(pub(crate) &'t Txn<'s>);
+
+impl Rows for ShortScans<'_, '_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.0.get(key)
+    }
+
+    fn scan(&self, from: Bound<Vec<u8>>, to: Bound<Vec<u8>>) -> RowIter<'_> {
+        let (txn, range) = (self.0, (from.as_ref(), to.as_ref()));
+        if is_empty_range(&from, &to) || txn.changes.range::<Vec<u8>, _>(range).next().is_some() {
+            return txn.scan(from, to);
+        }
+        let rows = txn.read.borrow_mut().scan_whole(txn.store, (from, to));
+        match rows {
+            Ok(rows) => Box::new(rows.into_iter().map(Ok)),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        }
     }
 }
 

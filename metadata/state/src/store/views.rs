@@ -96,7 +96,7 @@ impl Store {
         write: impl FnOnce(ChangeSet, ReadRows) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         let mut readers = self.readers();
-        let mut read = ReadRows::left_for_commit(self);
+        let mut read = ReadRows::take_over(self);
         let views: Vec<_> = readers.views.iter().filter_map(Weak::upgrade).collect();
         if !views.is_empty() {
             let keys = changes.0.keys();

@@ -9,7 +9,7 @@ use crate::command::{Commit, Delete, ExpectedVersion};
 use crate::feature_level;
 use crate::queries::buckets::is_outdated;
 use crate::reply::{Refusal, Reply};
-use crate::store::txn::{Rows, Txn};
+use crate::store::txn::{Rows, ShortScans, Txn};
 use crate::tables::{
     BUCKETS, BlobRowLocation, BucketRow, ExtentRow, HEADS, HeadRow, VERSION_IDS, VersionRow,
 };
@@ -113,7 +113,7 @@ fn check_commit(
     txn: &Txn<'_>,
     commit: &Commit,
 ) -> Result<(BucketRow, BlobRowLocation), ApplyError> {
-    if is_outdated(txn, commit.bucket, commit.fence.as_ref())?
+    if is_outdated(&ShortScans(txn), commit.bucket, commit.fence.as_ref())?
         && feature_level::of_namespace(txn)? >= feature_level::BUCKET_FENCES
     {
         return Err(Refusal::BucketChanged.into());
