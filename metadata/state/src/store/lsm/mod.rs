@@ -16,6 +16,7 @@
 mod background;
 mod files;
 mod gaps;
+mod high_water;
 mod scan;
 
 use super::engine::WriteBatch;
@@ -25,26 +26,33 @@ use crate::store::txn::RowIter;
 use background::Background;
 use files::{Sizes, guarded};
 use gaps::{CUT_OUT, Gaps};
+use high_water::HighWaterMarks;
 use lsm_tree::{AbstractTree, AnyTree, Guard, SeqNo};
 use parking_lot::{Mutex, MutexGuard};
 use scan::LsmScan;
 use std::ops::{Bound, Range};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use types::ByteCount;
 
 /// Reads see the newest version of each row, and merges keep no other. A scan holds on to the files of its beginning.
 const NEWEST: SeqNo = SeqNo::MAX;
 /// `lsm-tree` panics at keys of 64 KiB, also in a lookup or as the end of a range.
 const MAX_KEY_BYTES: usize = 60 << 10;
+/// With debug assertions, one in so many keys above a high-water mark is looked up all the same.
+const MISSES_PER_CHECK: u64 = 16;
 
 /// One set of the tree's files.
 pub(super) struct LsmTree {
     tree: AnyTree,
     sizes: Sizes,
-    /// The sequence number of the last batch. Held by whoever writes or seals the memtable.
+    /// The sequence number of the last batch. Held by whoever writes, seals the memtable or changes the marks.
     last_batch: Mutex<SeqNo>,
     gaps: Arc<Gaps>,
+    marks: HighWaterMarks,
+    /// Lookups that the marks have answered. Counted only with debug assertions.
+    misses: AtomicU64,
     background: Background,
 }
 
@@ -55,6 +63,8 @@ impl LsmTree {
         Ok(Self {
             last_batch: Mutex::new(tree.get_highest_persisted_seqno().unwrap_or(0)),
             gaps: Arc::default(),
+            marks: HighWaterMarks::default(),
+            misses: AtomicU64::new(0),
             background: Background::start(tree.clone(), versions, sizes)?,
             sizes,
             tree,
@@ -70,6 +80,30 @@ impl LsmTree {
         key.ok().flatten().map(|key| key.to_vec())
     }
 
+    /// It may be the key of a deleted row.
+    fn last_key(&self, prefix: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        let key = guarded(|| {
+            let stored = self.tree.prefix(prefix, NEWEST, None).next_back();
+            stored.map(Guard::key).transpose()
+        })?;
+        Ok(key.map(|key| key.to_vec()))
+    }
+
+    fn read(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        let found = guarded(|| self.tree.get(key, NEWEST))?;
+        let found = found.filter(|value| !value.is_empty());
+        Ok(found.map(|value| value.to_vec()))
+    }
+
+    /// Whether a sampled key has a row though it is above its mark. A batch may have written the row just now, so the
+    /// mark is asked again afterwards.
+    fn hides_row(&self, key: &[u8]) -> bool {
+        let misses = self.misses.fetch_add(1, Ordering::Relaxed);
+        misses.is_multiple_of(MISSES_PER_CHECK)
+            && matches!(self.read(key), Ok(Some(_)))
+            && self.marks.excludes(key)
+    }
+
     fn last_batch(&self) -> MutexGuard<'_, SeqNo> {
         self.last_batch.lock()
     }
@@ -80,9 +114,11 @@ impl Tree for LsmTree {
         if key.len() > MAX_KEY_BYTES {
             return Ok(None);
         }
-        let found = guarded(|| self.tree.get(key, NEWEST))?;
-        let found = found.filter(|value| !value.is_empty());
-        Ok(found.map(|value| value.to_vec()))
+        if self.marks.excludes(key) {
+            debug_assert!(!self.hides_row(key), "a row is above its high-water mark");
+            return Ok(None);
+        }
+        self.read(key)
     }
 
     fn scan(&self, from: Bound<Vec<u8>>, to: Bound<Vec<u8>>) -> RowIter<'static> {
@@ -97,6 +133,8 @@ impl Tree for LsmTree {
         self.background.wait_for_room()?;
         let mut last_batch = self.last_batch();
         *last_batch += 1;
+        let last_key = |prefix: &[u8]| self.last_key(prefix);
+        self.marks.raise(batch.inserted_keys(), last_key);
         let resume = |range: Range<&[u8]>| self.key_after_cut(range);
         let _writing = self.gaps.begin_batch(batch.inserted_keys(), resume);
         let mut filled = 0;
@@ -120,6 +158,10 @@ impl Tree for LsmTree {
     /// The tree's own `clear` would leave the files behind.
     fn clear(&self) -> Result<(), StoreError> {
         self.flush()?;
+        {
+            let _between_batches = self.last_batch();
+            self.marks.clear();
+        }
         guarded(|| self.tree.drop_range::<&[u8], _>(..))
     }
 

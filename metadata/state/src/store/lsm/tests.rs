@@ -5,6 +5,7 @@ use crate::store::engine::Engine;
 use crate::store::memory_engine::Map;
 use crate::store::tests::{Dice, scratch};
 use crate::store::txn::Row;
+use std::collections::BTreeMap;
 
 /// Memtables of 16 KiB and tables of 64 KiB.
 const SMALL: ByteCount = ByteCount::new(256 << 10);
@@ -156,4 +157,49 @@ fn overlong_keys_find_nothing_and_break_nothing() {
     assert_eq!(tree.get(&long(1)).unwrap(), None);
     let between = tree.scan(Bound::Included(long(1)), Bound::Excluded(long(2)));
     assert_eq!(rows(between), [(key(2), vec![1])]);
+}
+
+/// High-water marks hide no row, and answer many lookups.
+/// Method: seeded batches in tables with and without scopes, whose keys mostly ascend. The tree is reopened and cleared
+/// now and then, and all keys are looked up after each batch.
+#[test]
+fn high_water_marks_hide_no_row() {
+    const IDS: u64 = 24;
+    let mut prefixes = vec![b"c".to_vec(), b"r\x4b".to_vec(), b"r\xff".to_vec()];
+    for (table, length) in [(0x45, 8), (0x4d, 3), (0x4d, 8), (0x5c, 9)] {
+        prefixes.extend([0, 0xff].map(|byte| [vec![b'r', table], vec![byte; length]].concat()));
+    }
+    let key = |prefix: &[u8], id: u64| [prefix, &id.to_be_bytes()[7..]].concat();
+    for seed in 0..4 {
+        let (folder, mut dice) = (scratch(), Dice(seed));
+        let mut tree = LsmTree::open(folder.path(), SMALL).unwrap();
+        let mut model = BTreeMap::<Vec<u8>, Option<Vec<u8>>>::new();
+        let mut excluded = 0_u64;
+        for step in 1..=100_u64 {
+            let mut changes = BTreeMap::new();
+            for _ in 0..6 {
+                let at = usize::try_from(dice.below(prefixes.len() as u64)).unwrap();
+                let id = dice.below(IDS.min(2 + step % 60 / 2));
+                let value = (dice.below(4) > 0).then(|| dice.bytes(300));
+                changes.insert(key(&prefixes[at], id), value);
+            }
+            model.extend(changes.clone());
+            tree.apply(changes.into_iter().collect()).unwrap();
+            for prefix in &prefixes {
+                for key in (0..IDS).map(|id| key(prefix, id)) {
+                    let expected = model.get(&key).cloned().flatten();
+                    assert!(tree.get(&key).unwrap() == expected, "{seed}, {step}");
+                    excluded += u64::from(tree.marks.excludes(&key));
+                }
+            }
+            if step == 80 {
+                tree.clear().unwrap();
+                model.clear();
+            } else if step.is_multiple_of(15) {
+                drop(tree);
+                tree = LsmTree::open(folder.path(), SMALL).unwrap();
+            }
+        }
+        assert!(excluded > 1000, "{excluded}");
+    }
 }
