@@ -18,8 +18,8 @@ use crate::store::StoreError;
 use crate::store::txn::{RowAge, Rows, Txn};
 use crate::tables::{
     BLOBS, BlobRow, BlobRowLocation, CONDEMNED_BLOBS, DEAD_BLOBS, GROUP_EPOCHS, GROUP_RUNS,
-    GroupRunRow, INLINE_BLOBS, LEASES, REPAIRS, SHARD_DELETIONS, SPENT_RUNS, ShardDeletionRow,
-    TableKey,
+    GroupRunRow, INLINE_BLOBS, LEASES, REPAIRS, RETIRED_OF, SHARD_DELETIONS, SPENT_RUNS,
+    ShardDeletionRow, TableKey,
 };
 use types::id::{BlobId, ChunkId, GroupId};
 use types::manifest::ChunkRun;
@@ -49,8 +49,10 @@ pub(in crate::apply) fn condemn(txn: &mut Txn<'_>, died_before_ms: u64) -> Apply
         .collect::<Result<_, _>>()?;
     let likely = dead.iter().take(rows_left / USUAL_ROWS_OF_BLOB);
     fetch_blobs_and_runs(txn, &Vec::from_iter(likely.map(|((_, blob), _)| *blob)))?;
+    // Most clusters have no retired blob, and condemning retires none. That saves a seek for each blob.
+    let any_retired = RETIRED_OF.scan(txn, &[]).next().transpose()?.is_some();
     for ((died_ms, blob), _) in dead {
-        if !condemn_blob(txn, died_ms, blob, &mut rows_left)? {
+        if !condemn_blob(txn, died_ms, blob, any_retired, &mut rows_left)? {
             break;
         }
     }
@@ -79,6 +81,7 @@ fn condemn_blob(
     txn: &mut Txn<'_>,
     died_ms: u64,
     id: BlobId,
+    any_retired: bool,
     rows_left: &mut usize,
 ) -> Result<bool, StoreError> {
     if *rows_left < ROWS_OF_BLOB {
@@ -101,7 +104,7 @@ fn condemn_blob(
             }
         }
     }
-    if !recoding::release_retired_of(txn, id, rows_left)? {
+    if any_retired && !recoding::release_retired_of(txn, id, rows_left)? {
         return Ok(false);
     }
     DEAD_BLOBS.delete(txn, &(died_ms, id));
