@@ -25,7 +25,7 @@ use types::background::essential;
 
 /// Between two attempts to propose while a quorum has yet to confirm this leader. One round trip confirms it.
 pub(crate) const LEASE_POLL: Duration = Duration::from_millis(10);
-/// So many commits may be under way in entries of their own.
+/// So many commits may be under way in entries of their own. None begins while a batch is under way.
 const SINGLE_ENTRIES: usize = 16;
 /// So many batches may be under way before commits wait for a batch to fill.
 const EAGER_BATCHES: usize = 2;
@@ -82,8 +82,10 @@ impl Proposer {
             Command::Namespace(command) if is_frequent(&command) && bytes < BATCH_BYTES => command,
             _ => return self.write(encoded).await,
         };
-        let single = self.singles.try_acquire();
-        if single.is_ok() || !self.may_batch() {
+        // A batch under way shows load. An entry for one command would then only delay the next batch.
+        let is_quiet = self.batches().under_way == 0;
+        let single = is_quiet.then(|| self.singles.try_acquire().ok()).flatten();
+        if single.is_some() || !self.may_batch() {
             return self.write(encoded).await;
         }
         let answered = self.enqueue(BatchedCommand { wall, command }, bytes);
@@ -182,13 +184,16 @@ pub(crate) fn no_quorum() -> LogError {
 
 /// Whether a command comes once for each object or part.
 fn is_frequent(command: &NamespaceCommand) -> bool {
-    matches!(
-        command,
+    match command {
         NamespaceCommand::Commit(_)
-            | NamespaceCommand::CommitPart(_)
-            | NamespaceCommand::DeleteObject(_)
-            | NamespaceCommand::DeleteVersion(_)
-    )
+        | NamespaceCommand::CommitPart(_)
+        | NamespaceCommand::DeleteObject(_)
+        | NamespaceCommand::DeleteVersion(_)
+        | NamespaceCommand::ChangeMirror { .. } => true,
+        NamespaceCommand::Received { command, .. }
+        | NamespaceCommand::CarriedOver { command, .. } => is_frequent(command),
+        _ => false,
+    }
 }
 
 /// Whether this server leads, but a quorum has not confirmed it lately. A new leader is in this state until the first

@@ -3,7 +3,7 @@
 use crate::fixture::{World, key};
 use crate::raft_audit::raise;
 use crate::raft_members::{grown, servers, stop};
-use strongroom_metadata::command::{BatchedCommand, Delete, NamespaceCommand};
+use strongroom_metadata::command::{BatchedCommand, Delete, NamespaceCommand, SealedMirrorChange};
 use strongroom_metadata::feature_level::BATCHES;
 use strongroom_metadata::tables::REPLIES;
 use strongroom_metadata::{Command, Proposal, Refusal, Reply};
@@ -89,6 +89,46 @@ async fn many_requests_share_entries_and_get_their_own_replies() {
         assert_eq!(stored.await.unwrap(), answers);
         let written = nodes[0].status().last.unwrap() - before;
         assert!(entries.contains(&written), "{written} at level {level}");
+    }
+    stop(nodes).await;
+}
+
+/// Writes to mirrors, and writes that keep a date, share entries as other commits do.
+/// Method: the cluster has no such bucket, so each is refused after it was written to the log.
+#[tokio::test(start_paused = true)]
+async fn writes_to_mirrors_share_entries() {
+    let commit = World::new().inline("object", 10);
+    let (bucket, marker, modified) = (commit.bucket, commit.version, WallTime(1));
+    let commit = Box::new(NamespaceCommand::Commit(commit));
+    let servers = servers(3);
+    let nodes = grown(&servers).await;
+    nodes[0].propose(raise(BATCHES)).await.unwrap();
+    for command in [
+        NamespaceCommand::Received {
+            turn: 1,
+            modified,
+            command: commit.clone(),
+        },
+        NamespaceCommand::CarriedOver {
+            modified,
+            command: commit,
+        },
+        NamespaceCommand::ChangeMirror {
+            bucket,
+            key: key("object"),
+            turn: 1,
+            change: SealedMirrorChange::Remove { marker },
+        },
+    ] {
+        let (wall, command) = (WallTime(1), Command::Namespace(command));
+        let proposal = Proposal { wall, command };
+        let before = nodes[0].status().last.unwrap();
+        let all = (0..300).map(|_| nodes[0].propose(proposal.clone()));
+        for reply in futures::future::join_all(all).await {
+            assert!(matches!(reply, Ok(Reply::Refused(_))));
+        }
+        let written = nodes[0].status().last.unwrap() - before;
+        assert!(written <= 60, "{written} entries");
     }
     stop(nodes).await;
 }

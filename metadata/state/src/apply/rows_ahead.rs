@@ -50,6 +50,11 @@ fn push_keys(command: &NamespaceCommand, keys: &mut Vec<Vec<u8>>) {
             reply(delete.request),
             HEADS.key(&(delete.bucket, delete.key.clone())),
         ]),
+        NamespaceCommand::Received { command, .. }
+        | NamespaceCommand::CarriedOver { command, .. } => push_keys(command, keys),
+        NamespaceCommand::ChangeMirror { bucket, key, .. } => {
+            keys.push(HEADS.key(&(*bucket, key.clone())));
+        }
         _ => {}
     }
 }
