@@ -3,6 +3,7 @@
 use super::Core;
 use metadata_state::command::{Command, RaiseLevel};
 use metadata_state::feature_level;
+use std::sync::atomic::Ordering;
 use types::wire::metadata::MetadataError;
 
 impl Core {
@@ -17,6 +18,17 @@ impl Core {
             true => Err(MetadataError::LevelTooLow(level)),
             false => Ok(()),
         }
+    }
+
+    /// Whether the feature level is at least this one. A level never falls, so one that was seen needs no read.
+    ///
+    /// Unlike [`Self::require_level`], it does not show that this server's rows are current.
+    pub async fn has_reached_level(&self, level: u32) -> Result<bool, MetadataError> {
+        if self.known_level.load(Ordering::Relaxed) < level {
+            let now = self.feature_level().await?;
+            self.known_level.fetch_max(now, Ordering::Relaxed);
+        }
+        Ok(self.known_level.load(Ordering::Relaxed) >= level)
     }
 
     /// Tells the keyring the feature level, which decides how it seals.

@@ -27,6 +27,7 @@ use metadata_state::reply::Reply;
 use parking_lot::Mutex;
 use reads::{BucketCache, ReadLoad, RowReads};
 use std::any::Any;
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use types::wire::metadata::MetadataError;
@@ -44,6 +45,8 @@ pub struct Core {
     pub load: ReadLoad,
     pub jobs: Jobs,
     reads: RowReads,
+    /// The highest feature level that was read. A level never falls.
+    known_level: AtomicU32,
     clock: Mutex<Option<ClockReading>>,
     credentials: OnceLock<Credentials>,
 }
@@ -61,6 +64,7 @@ impl Core {
             config,
             jobs: Jobs::default(),
             reads: RowReads::default(),
+            known_level: AtomicU32::new(0),
             clock: Mutex::default(),
             credentials: OnceLock::new(),
         });

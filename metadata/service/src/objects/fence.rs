@@ -13,7 +13,6 @@ use super::Objects;
 use metadata_state::feature_level;
 use metadata_state::queries::buckets::is_outdated;
 use metadata_state::store::{Store, StoreError};
-use std::sync::atomic::Ordering;
 use types::BucketId;
 use types::wire::metadata::{BucketFence, Lookup, MetadataError};
 
@@ -48,12 +47,13 @@ impl<'s> FenceCheck<'s> {
 impl Objects {
     /// Refuses a fence while `apply` would ignore it. The gateway then looks the bucket up, and commits without one.
     pub(super) async fn require_fence_level(&self) -> Result<(), MetadataError> {
-        if !self.applies_fences.load(Ordering::Relaxed) {
-            if self.core.feature_level().await? < feature_level::BUCKET_FENCES {
-                return Err(MetadataError::BucketChanged);
-            }
-            self.applies_fences.store(true, Ordering::Relaxed);
+        match self
+            .core
+            .has_reached_level(feature_level::BUCKET_FENCES)
+            .await?
+        {
+            true => Ok(()),
+            false => Err(MetadataError::BucketChanged),
         }
-        Ok(())
     }
 }

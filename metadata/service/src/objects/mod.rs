@@ -30,7 +30,6 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use types::id::{NodeId, SessionId};
 
 /// Answers the calls about buckets and objects. It may lose what it remembers at any time.
@@ -39,8 +38,6 @@ pub struct Objects {
     keys: Arc<Keys>,
     /// The gateways of sessions that were looked up. They never change.
     sessions: Mutex<HashMap<SessionId, NodeId>>,
-    /// Whether the feature level is known to allow commits with a fence. A level never falls.
-    applies_fences: AtomicBool,
     /// Blob ids that are reserved and not issued yet.
     blob_ids: Mutex<Range<u64>>,
     /// When the wall clock was last compared with those of the other servers.
@@ -55,7 +52,6 @@ impl Objects {
             core: Arc::clone(core),
             keys: Arc::clone(keys),
             sessions: Mutex::default(),
-            applies_fences: AtomicBool::default(),
             blob_ids: Mutex::default(),
             confirmed_clock: Mutex::default(),
             dataset_searches: Mutex::default(),

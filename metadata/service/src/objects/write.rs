@@ -282,8 +282,9 @@ impl Objects {
         &self,
         attributes: &mut Attributes,
     ) -> Result<Option<Box<WritePurpose>>, MetadataError> {
-        if attributes.purpose.is_some() {
-            self.core.require_level(feature_level::TRANSFERS).await?;
+        let level = feature_level::TRANSFERS;
+        if attributes.purpose.is_some() && !self.core.has_reached_level(level).await? {
+            return Err(MetadataError::LevelTooLow(level));
         }
         Ok(attributes.purpose.take())
     }

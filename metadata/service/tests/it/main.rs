@@ -31,6 +31,7 @@ mod healing;
 mod idle;
 mod joining;
 mod label_names;
+mod levels;
 mod lifecycle;
 mod listing;
 mod losses;
