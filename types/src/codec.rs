@@ -11,6 +11,8 @@ use serde::{Serialize, de::DeserializeOwned};
 
 /// The only version so far.
 pub const VERSION: u8 = 1;
+/// Most rows fit, so their buffer never grows.
+const USUAL_BYTES: usize = 128;
 
 /// Why bytes could not be decoded.
 #[derive(Debug, thiserror::Error)]
@@ -37,8 +39,11 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// # Panics
 /// When the type cannot be serialised at all. Its golden test would have failed then.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    let mut bytes = vec![VERSION];
+    let mut bytes = Vec::with_capacity(USUAL_BYTES);
+    bytes.push(VERSION);
     rmp_serde::encode::write_named(&mut bytes, value).expect("the type serialises");
+    // Callers keep the bytes, so a short value gets no more spare room than a long one.
+    bytes.shrink_to(2 * bytes.len());
     bytes
 }
 
@@ -51,5 +56,18 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
         None => Err(DecodeError::Empty),
         Some((&VERSION, body)) => Ok(T::deserialize(&mut Decoder::new(body))?),
         Some((&version, _)) => Err(DecodeError::Version(version)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_encoding_has_little_spare_room() {
+        for length in [0, 20, 100, 1000] {
+            let bytes = encode(&"x".repeat(length));
+            assert!(bytes.capacity() <= 2 * bytes.len(), "{length}");
+        }
     }
 }

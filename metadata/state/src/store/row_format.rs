@@ -49,7 +49,9 @@ pub(super) fn continuation_key(key: &[u8], number: u16) -> Vec<u8> {
 }
 
 pub(super) fn add_frame(stored_key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
-    let mut value = vec![0; 8];
+    let body_bytes: usize = parts.iter().map(|part| part.len()).sum();
+    let mut value = Vec::with_capacity(8 + body_bytes);
+    value.extend_from_slice(&[0; 8]);
     for part in parts {
         value.extend_from_slice(part);
     }

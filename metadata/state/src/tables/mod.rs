@@ -533,7 +533,9 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     }
 
     pub(crate) fn key(&self, key: &K) -> Vec<u8> {
-        let mut bytes = vec![self.prefix];
+        // Enough for a key that consists of ids.
+        let mut bytes = Vec::with_capacity(32);
+        bytes.push(self.prefix);
         key.write(&mut bytes);
         bytes
     }
