@@ -118,6 +118,17 @@ def test_a_secret_version_crosses_on_damaged_media(halls):
     assert "site approve" in a.run(exporting, code=1)
 
 
+def test_more_small_objects_than_are_stored_at_once_arrive_beside_large_ones(halls):
+    a, b = halls
+    lengths = [0, 1, 10 << 10] * 120 + [256 << 10] * 70 + [(256 << 10) + 1, 3 * MIB]
+    random.Random(2).shuffle(lengths)
+    objects = {f"{at:03}": LARGE[at : at + length] for at, length in enumerate(lengths)}
+    fill(a, "crowd", objects)
+    a.run("strongroom dataset tag s3://crowd v1")
+    carry(a, b, "crowd", "v1")
+    assert bodies(b, "crowd") == objects
+
+
 def test_lost_packs_are_named_and_sent_again(halls):
     a, b = halls
     fill(a, "lost", {"a": LARGE[: 9 * MIB], "b": LARGE[-9 * MIB :]})

@@ -43,8 +43,8 @@ struct Warning {
 /// What becomes of an entry.
 pub(super) enum Admission<'a> {
     Store(Mirror<'a>),
-    /// This takes its place.
-    LeaveOut(Box<Note>),
+    /// The note takes its place.
+    LeaveOut(Mirror<'a>, Box<Note>),
 }
 
 impl<'a> Arrivals<'a> {
@@ -130,7 +130,10 @@ impl<'a> Arrivals<'a> {
             });
         }
         if let Some(note) = stand_in {
-            return Ok(Admission::LeaveOut(note.clone().into()));
+            return Ok(Admission::LeaveOut(
+                self.mirror.clone(),
+                note.clone().into(),
+            ));
         }
         let is_its = history
             .only_for
@@ -147,47 +150,6 @@ impl<'a> Arrivals<'a> {
         }))
     }
 
-    /// Stores the shard without its members, or a note, so that the version keeps its order of samples.
-    pub(super) async fn put_note(&self, entry: &Entry, (state, number): Note) -> S3Result<()> {
-        let (key, call) = (entry.key.clone(), self.mirror.call);
-        let erasure = state.attributes.erased.clone();
-        if let Some(number) = number.filter(|_| erasure.as_ref().is_some_and(|it| !it.is_whole())) {
-            let (names, version) = all_names(call, number).await?;
-            let source = Source {
-                call,
-                names,
-                version,
-                base: None,
-                omissions: None,
-            };
-            let change = ChangedObject {
-                position: ChangePosition::Key(key.clone()),
-                key,
-                before: Some(state),
-                now: None,
-                left_out: None,
-            };
-            return settle::restore(&self.mirror, Some(&source), change).await;
-        }
-        let whole = |erasure: Box<Erasure>| Erasure {
-            ranges: Vec::new(),
-            former_etags: Vec::new(),
-            ..*erasure
-        };
-        let attributes = Attributes {
-            etag: state.attributes.first_etag().to_owned(),
-            erased: erasure.map(whole).map(Box::new),
-            ..Attributes::default()
-        };
-        let content = Content::Erased(PackedObject::of(&ObjectState {
-            attributes,
-            ..state
-        }));
-        self.mirror
-            .store(&Entry { key, content }, stream::empty())
-            .await
-    }
-
     /// Only a carrier that may list the bucket learns the keys.
     pub(super) async fn report(self) -> S3Result<Vec<Value>> {
         let shows_keys = match self.permit.filter(|_| !self.warnings.is_empty()) {
@@ -202,6 +164,49 @@ impl<'a> Arrivals<'a> {
         };
         Ok(self.warnings.iter().map(told).collect())
     }
+}
+
+/// Stores the shard without its members, or a note, so that the version keeps its order of samples.
+pub(super) async fn put_note(
+    mirror: &Mirror<'_>,
+    entry: &Entry,
+    (state, number): Note,
+) -> S3Result<()> {
+    let (key, call) = (entry.key.clone(), mirror.call);
+    let erasure = state.attributes.erased.clone();
+    if let Some(number) = number.filter(|_| erasure.as_ref().is_some_and(|it| !it.is_whole())) {
+        let (names, version) = all_names(call, number).await?;
+        let source = Source {
+            call,
+            names,
+            version,
+            base: None,
+            omissions: None,
+        };
+        let change = ChangedObject {
+            position: ChangePosition::Key(key.clone()),
+            key,
+            before: Some(state),
+            now: None,
+            left_out: None,
+        };
+        return settle::restore(mirror, Some(&source), change).await;
+    }
+    let whole = |erasure: Box<Erasure>| Erasure {
+        ranges: Vec::new(),
+        former_etags: Vec::new(),
+        ..*erasure
+    };
+    let attributes = Attributes {
+        etag: state.attributes.first_etag().to_owned(),
+        erased: erasure.map(whole).map(Box::new),
+        ..Attributes::default()
+    };
+    let content = Content::Erased(PackedObject::of(&ObjectState {
+        attributes,
+        ..state
+    }));
+    mirror.store(&Entry { key, content }, stream::empty()).await
 }
 
 fn object_of(entry: &Entry) -> Option<&PackedObject> {

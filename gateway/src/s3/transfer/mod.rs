@@ -3,10 +3,12 @@
 //! ```text
 //! sender      plan.rs      changes --> the entries of a pack
 //!             send.rs      entries and their bytes --> a sealed pack, or a digest
+//!             runs.rs      reads small objects together
 //!             left_out.rs  what replication goes on without
 //! format      pack.rs
 //! receiver    receive.rs   a sealed pack --> entries
 //!             arrival.rs   keeps erased records out, and named keys as they were
+//!             write_queue.rs  stores small entries while the next are read
 //!             store.rs     an entry --> the mirror
 //!             settle.rs    sets a mirror back to a version
 //! ```
@@ -19,9 +21,11 @@ mod left_out;
 mod pack;
 mod plan;
 mod receive;
+mod runs;
 mod send;
 mod settle;
 mod store;
+mod write_queue;
 
 pub(crate) use arrival::erased_keys;
 pub(crate) use receive::put_pack;

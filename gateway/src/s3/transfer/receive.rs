@@ -1,16 +1,20 @@
 //! Takes a pack into a mirror. Packs count in order, so the mirror only has to remember which one is next.
 //!
 //! A pack that breaks off has stored some entries, which nobody sees. Sending it again stores them again.
+//!
+//! Small entries are stored in any order, since a pack has each key once. Parts and large entries are stored as they are
+//! read, one after the other.
 
-use super::arrival::{Admission, Arrivals};
-use super::pack::{Content, Entry, MAX_ENTRIES, PackStart, Plaintext};
-use super::send::SMALL_BYTES;
+use super::arrival::{Admission, Arrivals, put_note};
+use super::pack::{Content, Entry, MAX_ENTRIES, MAX_RECORD_BYTES, PackStart, Plaintext, record};
+use super::runs::SMALL_BYTES;
 use super::store::PartOutcome;
+use super::write_queue::{Room, WriteQueue};
 use super::{permit_transfer, refused};
 use crate::s3::call::{Call, Payload, take_turn};
 use crate::s3::protocol::response::{self, Response};
 use bytes::Bytes;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{Stream, TryStreamExt, stream};
 use s3s::{S3Error, S3Result};
 use seal::transfer::{PackOpener, TransferKey};
 use serde::de::DeserializeOwned;
@@ -18,8 +22,17 @@ use serde_json::json;
 use types::VersionId;
 use types::wire::metadata::{MirrorStage, MirrorWork, PackPlace};
 
-/// Small entries that are stored at the same time. Their commits share syncs.
-const CONCURRENT_ENTRIES: usize = 64;
+/// Small entries that are admitted in one call. The write queue has room for as many of the longest kind.
+const ADMITTED_TOGETHER: usize = 64;
+/// The room of the longest small entry. A short entry takes one share, so more of them are stored at the same time.
+const MAX_SHARES: u32 = 5;
+
+/// An entry that was read, and is not admitted yet.
+struct SmallEntry {
+    entry: Entry,
+    bytes: Bytes,
+    room: Room,
+}
 
 struct PackReader {
     payload: Payload,
@@ -60,7 +73,9 @@ pub(crate) async fn put_pack(call: &Call, payload: Payload) -> S3Result<Response
         }));
     }
     let mut arrivals = Arrivals::new(call, &permit, work.turn).await?;
-    let stage = store_all(&mut arrivals, &mut reader, &start, *upload).await?;
+    let (queue, writer) = WriteQueue::new(ADMITTED_TOGETHER * MAX_SHARES as usize);
+    let read = store_all(&mut arrivals, queue, &mut reader, &start, *upload);
+    let stage = writer.run_beside(Box::pin(read)).await?;
     let erased = arrivals.report().await?;
     let pack = match &stage {
         MirrorStage::Storing { next, .. } => Some(next.number),
@@ -70,9 +85,10 @@ pub(crate) async fn put_pack(call: &Call, payload: Payload) -> S3Result<Response
     Ok(response::json(&json!({ "pack": pack, "erased": erased })))
 }
 
-/// Returns the stage that follows.
-async fn store_all(
-    arrivals: &mut Arrivals<'_>,
+/// Returns the stage that follows once the queued writes have succeeded.
+async fn store_all<'a>(
+    arrivals: &mut Arrivals<'a>,
+    queue: WriteQueue<'a>,
     reader: &mut PackReader,
     start: &PackStart,
     mut upload: Option<(VersionId, PackPlace)>,
@@ -89,11 +105,13 @@ async fn store_all(
             true => arrivals.admit(&[&entry]).await?.pop(),
             false => None,
         };
+        queue.check()?;
         match (&entry.content, admission) {
-            (content, Some(Admission::LeaveOut(note))) => {
+            (content, Some(Admission::LeaveOut(mirror, note))) => {
                 bytes.try_for_each(|_| std::future::ready(Ok(()))).await?;
                 if !matches!(content, Content::Part(_, part) if !part.is_last) {
-                    arrivals.put_note(&entry, *note).await?;
+                    queue.check()?;
+                    put_note(&mirror, &entry, *note).await?;
                 }
             }
             (Content::Part(object, part), Some(Admission::Store(mirror))) => {
@@ -120,15 +138,19 @@ async fn store_all(
             }
             (_, Some(Admission::Store(mirror))) => mirror.store(&entry, bytes).await?,
             (_, None) => {
-                let bytes: Vec<Bytes> = bytes.try_collect().await?;
-                small.push((entry, bytes));
+                let room = queue.reserve(shares_of(&entry)).await?;
+                let pieces: Vec<Bytes> = bytes.try_collect().await?;
+                // A piece would keep its whole frame in memory.
+                let copy: Vec<u8> = pieces.concat();
+                let bytes = Bytes::from(copy);
+                small.push(SmallEntry { entry, bytes, room });
             }
         }
-        if small.len() == CONCURRENT_ENTRIES {
-            store_small(arrivals, std::mem::take(&mut small)).await?;
+        if small.len() == ADMITTED_TOGETHER {
+            queue_small(arrivals, &queue, std::mem::take(&mut small)).await?;
         }
     }
-    store_small(arrivals, small).await?;
+    queue_small(arrivals, &queue, small).await?;
     reader.finish().await?;
     Ok(start
         .next
@@ -138,29 +160,32 @@ async fn store_all(
         }))
 }
 
-async fn store_small(
-    arrivals: &mut Arrivals<'_>,
-    entries: Vec<(Entry, Vec<Bytes>)>,
+/// The room of a small entry follows its bytes or its record, whichever is nearer to its limit.
+fn shares_of(entry: &Entry) -> u32 {
+    let part = |length: u64, most: u64| (length * u64::from(MAX_SHARES)).div_ceil(most);
+    let of_record = part(record(entry).len() as u64, MAX_RECORD_BYTES as u64);
+    let shares = of_record.max(part(entry.length(), SMALL_BYTES));
+    u32::try_from(shares).unwrap_or(MAX_SHARES).min(MAX_SHARES)
+}
+
+async fn queue_small<'a>(
+    arrivals: &mut Arrivals<'a>,
+    queue: &WriteQueue<'a>,
+    entries: Vec<SmallEntry>,
 ) -> S3Result<()> {
-    let named: Vec<&Entry> = entries.iter().map(|(entry, _)| entry).collect();
-    let (admissions, arrivals) = (arrivals.admit(&named).await?, &*arrivals);
-    let stored =
-        entries
-            .into_iter()
-            .zip(admissions)
-            .map(|((entry, bytes), admission)| async move {
-                match admission {
-                    Admission::Store(mirror) => {
-                        mirror.store(&entry, stream::iter(bytes).map(Ok)).await
-                    }
-                    Admission::LeaveOut(note) => Box::pin(arrivals.put_note(&entry, *note)).await,
-                }
-            });
-    // Every write ends, also if another one fails, so that the audit has the outcome of each.
-    futures::future::join_all(stored)
-        .await
-        .into_iter()
-        .collect()
+    let named: Vec<&Entry> = entries.iter().map(|it| &it.entry).collect();
+    let admissions = arrivals.admit(&named).await?;
+    for (SmallEntry { entry, bytes, room }, admission) in entries.into_iter().zip(admissions) {
+        queue.push(room, Box::pin(store_small(entry, bytes, admission)));
+    }
+    Ok(())
+}
+
+async fn store_small(entry: Entry, bytes: Bytes, admission: Admission<'_>) -> S3Result<()> {
+    match admission {
+        Admission::Store(mirror) => mirror.store(&entry, stream::iter([Ok(bytes)])).await,
+        Admission::LeaveOut(mirror, note) => Box::pin(put_note(&mirror, &entry, *note)).await,
+    }
 }
 
 impl PackReader {
@@ -227,4 +252,41 @@ impl PackReader {
 
 fn altered() -> S3Error {
     refused("the pack was altered or cut short, or is of another transfer")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::s3::transfer::pack::PackedObject;
+    use types::size::ByteCount;
+    use types::wire::metadata::{ObjectLock, Tags, WallTime};
+
+    /// More than [`MAX_SHARES`] would let the reader wait for room that only its own entries hold.
+    #[test]
+    fn an_entry_takes_room_for_its_bytes_and_for_its_record() {
+        let cases = [
+            (0, 0, 1),
+            (10 << 10, 0, 1),
+            (SMALL_BYTES / 2, 0, 3),
+            (SMALL_BYTES, 0, MAX_SHARES),
+            (0, MAX_RECORD_BYTES / 2, 3),
+            (SMALL_BYTES, MAX_RECORD_BYTES, MAX_SHARES),
+        ];
+        for (length, tag_length, shares) in cases {
+            let object = PackedObject {
+                length: ByteCount::new(length),
+                modified: WallTime(0),
+                attributes: Box::default(),
+                tags: Tags(vec![("a".to_owned(), "b".repeat(tag_length))]),
+                lock: ObjectLock::default(),
+                has_named_key: false,
+                parts: 0,
+            };
+            let entry = Entry {
+                key: "key".to_owned().try_into().unwrap(),
+                content: Content::Whole(object),
+            };
+            assert_eq!(shares_of(&entry), shares, "{length}, {tag_length}");
+        }
+    }
 }

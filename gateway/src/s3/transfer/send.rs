@@ -3,6 +3,7 @@
 use super::left_out::Omissions;
 use super::pack::{Content, Entry, PackStart, record};
 use super::plan::{Cursor, Plan, PlannedEntry, Source};
+use super::runs::{SMALL_BYTES, read_together, runs};
 use super::{permit_transfer, refused};
 use crate::checksum::digest::BodyHasher;
 use crate::error_details::invalid_argument;
@@ -13,7 +14,7 @@ use crate::s3::protocol::response::{self, Response, WithHeaders, typed};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use client::GetError;
+use client::{GetError, OwnedTask};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body::Frame;
@@ -27,9 +28,8 @@ use types::codec;
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{LookupRange, ObjectLock, PackPlace, WallTime};
 
-/// Objects up to this length are read ahead.
-pub(super) const SMALL_BYTES: u64 = 256 << 10;
 const READ_AHEAD: usize = 32;
+const RUNS_AHEAD: usize = 6;
 
 type Pieces = BoxStream<'static, S3Result<Bytes>>;
 
@@ -54,10 +54,10 @@ pub(crate) async fn get_pack(call: &Call) -> S3Result<Response> {
     let turn = take_turn(&call.resources.transfers).await?;
     let pack = PreparedPack::of(call).await?;
     let (length, sealer) = (pack.length(), pack.key.pack_sealer());
-    let plain =
-        stream::iter([Ok(pack.start)]).chain(read_all(pack.plan.entries, pack.omissions, |it| {
-            it.record.clone()
-        }));
+    let entries = read_all(call, pack.plan.entries, pack.omissions, |it| {
+        it.record.clone()
+    });
+    let plain = stream::iter([Ok(pack.start)]).chain(entries);
     let sealed = stream::try_unfold(
         (plain, Some(sealer), turn),
         async |(mut plain, sealer, turn)| {
@@ -165,7 +165,7 @@ pub(crate) async fn proof(call: &Call) -> S3Result<Response> {
         "next": plan.next.as_ref().map(|next| URL_SAFE_NO_PAD.encode(codec::encode(next))),
     });
     let mut hasher = BodyHasher::new(&[ChecksumAlgorithm::Sha256]).without_md5();
-    let mut pieces = read_all(plan.entries, None, |it| {
+    let mut pieces = read_all(call, plan.entries, None, |it| {
         record(&comparable(it.entry.clone()))
     });
     while let Some(piece) = pieces.try_next().await? {
@@ -209,6 +209,32 @@ fn parse_cursor(call: &Call, open: impl FnOnce(Vec<u8>) -> Option<Vec<u8>>) -> S
 
 /// The record and the bytes of each entry.
 fn read_all(
+    call: &Call,
+    entries: Vec<PlannedEntry>,
+    omissions: Option<Arc<Omissions>>,
+    record: fn(&PlannedEntry) -> Bytes,
+) -> Pieces {
+    let ranges = Arc::new(call.gate.range_reader());
+    let started = stream::iter(runs(entries)).map(move |run: Vec<PlannedEntry>| {
+        let (ranges, omissions) = (Arc::clone(&ranges), omissions.clone());
+        // A task goes on while the carrier pauses or a large entry is sent, and so returns its reserved memory.
+        let task = OwnedTask::spawn(async move {
+            let read = read_together(&ranges, &run, record).await;
+            (run, read)
+        });
+        async move {
+            match task.join().await {
+                Some((_, Some(bytes))) => stream::iter([Ok(bytes)]).boxed(),
+                Some((run, None)) => read_each(run, omissions, record),
+                None => stream::iter([Err(S3Error::from(S3ErrorCode::ServiceUnavailable))]).boxed(),
+            }
+        }
+    });
+    started.buffered(RUNS_AHEAD).flatten().boxed()
+}
+
+/// Opens a download for each entry, so an error belongs to one object.
+fn read_each(
     entries: Vec<PlannedEntry>,
     omissions: Option<Arc<Omissions>>,
     record: fn(&PlannedEntry) -> Bytes,
