@@ -11,17 +11,19 @@
 //! again, the bytes arrive, as if TCP had sent them again. New connections are accepted meanwhile, but nobody answers
 //! on them.
 //!
-//! A cable also counts the bytes of answers, and can limit their rate.
+//! A cable also counts the bytes of answers, and can limit their rate. A long cable delays all bytes.
 
 use anyhow::Result;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 /// Bytes that are forwarded at once.
 const PIECE: usize = 64 << 10;
+/// Pieces on their way in one direction of a long cable. The sender waits while there are so many.
+const DELAYED_PIECES: usize = 1024;
 
 /// A cable. Clones share its state. Its threads end with the test's process.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +34,8 @@ struct State {
     cut: Mutex<bool>,
     healed: Condvar,
     answers: Mutex<Answers>,
+    /// In each direction.
+    delay: Duration,
 }
 
 /// What travels back to the callers, on all connections together.
@@ -43,6 +47,14 @@ struct Answers {
 }
 
 impl Cable {
+    /// A long cable. It delays only bytes: TCP's handshake and its windows do not notice the delay.
+    pub fn with_round_trip(round_trip: Duration) -> Self {
+        Self(Arc::new(State {
+            delay: round_trip / 2,
+            ..State::default()
+        }))
+    }
+
     /// An address that leads through the cable to a server, which may start later.
     pub fn to(&self, server: SocketAddr) -> Result<SocketAddr> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -116,19 +128,48 @@ impl State {
     }
 
     /// Forwards bytes in one direction until they end, and then closes that direction.
-    fn pour(&self, mut from: TcpStream, mut to: TcpStream, before_each: impl Fn(usize)) {
+    fn pour(&self, from: TcpStream, to: TcpStream, before_each: impl Fn(usize)) {
+        let write = |bytes: &[u8]| (&to).write_all(bytes).is_ok();
+        if self.delay.is_zero() {
+            self.read_pieces(&from, before_each, write);
+        } else {
+            std::thread::scope(|scope| {
+                let (queue, queued) = mpsc::sync_channel::<(Instant, Vec<u8>)>(DELAYED_PIECES);
+                scope.spawn(move || {
+                    for (due, bytes) in queued {
+                        std::thread::sleep(due.saturating_duration_since(Instant::now()));
+                        if !write(&bytes) {
+                            break;
+                        }
+                    }
+                });
+                self.read_pieces(&from, before_each, |bytes| {
+                    let due = Instant::now() + self.delay;
+                    queue.send((due, bytes.to_vec())).is_ok()
+                });
+            });
+        }
+        // The other end may have closed it already.
+        let _ = to.shutdown(Shutdown::Write);
+        let _ = from.shutdown(Shutdown::Read);
+    }
+
+    /// Reads until the bytes end, or `deliver` returns false.
+    fn read_pieces(
+        &self,
+        mut from: &TcpStream,
+        before_each: impl Fn(usize),
+        deliver: impl Fn(&[u8]) -> bool,
+    ) {
         let mut bytes = vec![0; PIECE];
         loop {
             let count = from.read(&mut bytes).unwrap_or(0);
             before_each(count);
             self.pass();
-            if count == 0 || to.write_all(&bytes[..count]).is_err() {
+            if count == 0 || !deliver(&bytes[..count]) {
                 break;
             }
         }
-        // The other end may have closed it already.
-        let _ = to.shutdown(Shutdown::Write);
-        let _ = from.shutdown(Shutdown::Read);
     }
 
     /// Waits while the cable is cut.
@@ -169,5 +210,28 @@ mod tests {
         let mut rest = Vec::new();
         end.read_to_end(&mut rest).unwrap();
         assert_eq!(rest, b"two");
+    }
+
+    /// A long cable holds bytes back, and then delivers all of them before the end.
+    #[test]
+    fn a_long_cable_delays_bytes_and_loses_none() {
+        let sent_through = |round_trip: Duration| {
+            let server = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+            let cable = Cable::with_round_trip(round_trip);
+            let address = cable.to(server.local_addr().unwrap()).unwrap();
+            let mut caller = TcpStream::connect(address).unwrap();
+            caller.write_all(b"one").unwrap();
+            caller.write_all(b"two").unwrap();
+            server.accept().unwrap().0
+        };
+        let mut heard = Vec::new();
+        let mut near = sent_through(Duration::from_millis(50));
+        near.read_to_end(&mut heard).unwrap();
+        assert_eq!(heard, b"onetwo");
+        let mut far = sent_through(Duration::from_secs(3600));
+        far.set_read_timeout(Some(Duration::from_millis(200)))
+            .unwrap();
+        let silence = far.read(&mut heard).unwrap_err().kind();
+        assert_eq!(silence, io::ErrorKind::WouldBlock);
     }
 }

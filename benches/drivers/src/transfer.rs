@@ -1,5 +1,5 @@
-//! Transfers between two clusters of processes: a whole version and a difference of 1 % on media, then the lag of a mirror
-//! under steady small writes.
+//! Transfers between two clusters of processes: a whole version on media and to a mirror, beside a folder import of the
+//! same objects. Then a difference of 1 % on media, and the lag of a mirror under steady small writes.
 
 use crate::delivery::{Delivery, SMALL_BYTES};
 use crate::programs::Given;
@@ -12,11 +12,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use strongroom_tests::{Joined, Layout};
+use strongroom_tests::{Cable, Joined, Layout};
 use xtask_tools::run;
 use xtask_tools::workspace::Workspace;
 
 const BUCKET: &str = "s3://bench";
+/// Between the carrier and a distant mirror.
+const ROUND_TRIP: Duration = Duration::from_millis(50);
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -29,6 +31,9 @@ pub struct Options {
     /// How long that takes at least
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
+    /// Measure only the rates of a whole version: from a folder, from media, and to a mirror
+    #[arg(long)]
+    only_rates: bool,
     #[command(flatten)]
     programs: Given,
 }
@@ -39,6 +44,14 @@ struct Hall {
     cluster: Joined,
     gateway: Server,
     second_operator: String,
+}
+
+/// A transfer on media.
+struct Carried {
+    bytes: f64,
+    /// Of export and import together.
+    seconds: f64,
+    import_seconds: f64,
 }
 
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
@@ -55,11 +68,16 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     let mut report = Report::default();
     report.note(format!("a version of {} objects", options.objects));
     let whole = carry(&mut report, &a, &b, &["v1"])?;
+    rates(&mut report, &a, &b, &delivery, options.objects, &whole)?;
+    if options.only_rates {
+        return Ok(());
+    }
     delivery.put((0..options.objects).step_by(100), 1, SMALL_BYTES)?;
     a.run(delivery.import(&program, BUCKET).args(["--tag", "v2"]))?;
     report.note("its difference, after each hundredth object was replaced");
     let part = carry(&mut report, &a, &b, &["v2", "--since", "v1"])?;
-    let (bytes, time) = (100.0 * part.0 / whole.0, 100.0 * part.1 / whole.1);
+    let bytes = 100.0 * part.bytes / whole.bytes;
+    let time = 100.0 * part.seconds / whole.seconds;
     report.value("  share of the bytes", "%", bytes);
     report.value("  share of the time", "%", time);
     drop(delivery);
@@ -67,8 +85,8 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     follow(&mut report, &a, &b, &later, options)
 }
 
-/// Exports, imports and confirms a version. Returns the bytes of its packs, and the seconds of export and import.
-fn carry(report: &mut Report, from: &Hall, to: &Hall, version: &[&str]) -> Result<(f64, f64)> {
+/// Exports, imports and confirms a version.
+fn carry(report: &mut Report, from: &Hall, to: &Hall, version: &[&str]) -> Result<Carried> {
     let (medium, receipt) = (
         from.cluster.folder(version[0]),
         from.cluster.folder("receipt.json"),
@@ -95,7 +113,49 @@ fn carry(report: &mut Report, from: &Hall, to: &Hall, version: &[&str]) -> Resul
     report.value("  packs", "MB", bytes / 1e6);
     report.value("  export", "s", exported);
     report.value("  import", "s", seconds - exported);
-    Ok((bytes, seconds))
+    Ok(Carried {
+        bytes,
+        seconds,
+        import_seconds: seconds - exported,
+    })
+}
+
+/// Imports the folder into a new bucket and replicates that bucket: once directly, and once through a long cable.
+fn rates(
+    report: &mut Report,
+    from: &Hall,
+    to: &Hall,
+    delivery: &Delivery,
+    objects: u64,
+    on_media: &Carried,
+) -> Result<()> {
+    let rate_of = |command: &mut Command| -> Result<f64> {
+        let began = Instant::now();
+        run::run_quietly(command)?;
+        Ok(objects as f64 / began.elapsed().as_secs_f64())
+    };
+    let measure = |bucket: &str, endpoint: &str| -> Result<(f64, f64)> {
+        let mut import = delivery.import(&from.program, &format!("s3://{bucket}"));
+        let imported = rate_of(from.gateway.give_key(&mut import)?)?;
+        let mut carrier = from.carrier(bucket, to, endpoint)?;
+        Ok((imported, rate_of(carrier.arg("--once"))?))
+    };
+    let (first, near) = measure("near", to.https()?)?;
+    let gateway = to.https()?.trim_start_matches("https://").parse()?;
+    let cable = Cable::with_round_trip(ROUND_TRIP).to(gateway)?;
+    let (second, distant) = measure("distant", &format!("https://{cable}"))?;
+    let folder = f64::midpoint(first, second);
+    let media = objects as f64 / on_media.import_seconds;
+    report.note("its objects a second");
+    report.figure("  from a folder", "/s", vec![first, second], None);
+    report.value("  from media", "/s", media);
+    report.value("  to a mirror", "/s", near);
+    let delayed = format!("  to a mirror, {} ms of delay", ROUND_TRIP.as_millis());
+    report.value(&delayed, "/s", distant);
+    report.value("  media ÷ folder", "%", 100.0 * media / folder);
+    report.value("  mirror ÷ folder", "%", 100.0 * near / folder);
+    report.value("  with delay ÷ without", "%", 100.0 * distant / near);
+    Ok(())
 }
 
 /// An import with a limited bandwidth is the writer. The sender counts a write as lagging until it has the receipt.
@@ -106,34 +166,8 @@ fn follow(
     later: &Delivery,
     options: &Options,
 ) -> Result<()> {
-    from.both(&["site", "approve", to.name, "bench", "--replicate"])?;
-    let (credentials, far) = (from.cluster.folder("credentials"), &to.gateway);
-    let profile = format!(
-        "[far]\naws_access_key_id = {}\naws_secret_access_key = {}\n",
-        far.access_key, far.secret_key
-    );
-    fs::write(&credentials, profile)?;
-    let mut carrier = from.dataset(&[
-        "replicate",
-        BUCKET,
-        "--to",
-        to.name,
-        "--target-profile",
-        "far",
-    ]);
-    carrier.args([
-        "--target-endpoint",
-        far.endpoint("https").context("the gateway has no https")?,
-    ]);
-    carrier
-        .arg("--target-ca")
-        .args(&far.ca)
-        .stdout(Stdio::null());
-    let carrier = from
-        .gateway
-        .give_key(&mut carrier)?
-        .env("AWS_SHARED_CREDENTIALS_FILE", credentials);
-    let _carrier = Guarded::start(carrier, None)?;
+    let mut carrier = from.carrier("bench", to, to.https()?)?;
+    let _carrier = Guarded::start(carrier.stdout(Stdio::null()), None)?;
     let mut writer = later.import(&from.program, &format!("{BUCKET}/later"));
     writer.args([
         "--jobs",
@@ -206,6 +240,31 @@ impl Hall {
             "--label",
             "0=0",
         ])
+    }
+
+    fn https(&self) -> Result<&str> {
+        let endpoint = self.gateway.endpoint("https");
+        endpoint.context("the gateway has no https")
+    }
+
+    /// Approves the replication of a bucket, and returns the command that carries it to `endpoint`.
+    fn carrier(&self, bucket: &str, to: &Self, endpoint: &str) -> Result<Command> {
+        self.both(&["site", "approve", to.name, bucket, "--replicate"])?;
+        let (credentials, far) = (self.cluster.folder("credentials"), &to.gateway);
+        let profile = format!(
+            "[far]\naws_access_key_id = {}\naws_secret_access_key = {}\n",
+            far.access_key, far.secret_key
+        );
+        fs::write(&credentials, profile)?;
+        let mut carrier = self.dataset(&["replicate", &format!("s3://{bucket}"), "--to", to.name]);
+        carrier
+            .args(["--target-profile", "far", "--target-endpoint", endpoint])
+            .arg("--target-ca")
+            .args(&far.ca);
+        self.gateway
+            .give_key(&mut carrier)?
+            .env("AWS_SHARED_CREDENTIALS_FILE", credentials);
+        Ok(carrier)
     }
 
     /// Both operators run a command.
