@@ -106,7 +106,7 @@ async fn exchange(pool: &ConnectionPool, waiting: Vec<Waiting>, state: &Mutex<St
     };
     let mut waiting: Vec<_> = waiting.into_iter().map(Some).collect();
     let (mut decoder, mut left, mut last) = (AnswerDecoder::default(), reads.len(), None);
-    let take = |mut piece| {
+    let take = |mut piece: &[u8]| {
         while let Some((number, result)) = decoder
             .next(&mut piece)
             .map_err(|error| error.to_string())?

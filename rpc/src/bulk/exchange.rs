@@ -1,26 +1,20 @@
 //! One request and its answer, on one connection of a caller.
 //!
-//! A connection has no task of its own: the call that uses it drives it. That saves two wake-ups for each exchange, and the
-//! bytes of an answer stay in the cache of the core that has decrypted them.
+//! A connection has no task of its own, and no HTTP library with a buffer of its own: the call that uses it writes to TLS
+//! and reads from it. That saves two wake-ups for each exchange, and a copy of each byte of the answer.
 
-use super::body::{self, ReadBodyError};
-use super::{ALLOWED_CONNECTIONS, READ_BYTES, WRITE_BYTES};
+use super::WRITE_BYTES;
+use super::answer::{Head, TakePiece};
 use crate::connection::dial::{Stream, error_with_causes};
 use crate::connection::socket::Segments;
 use crate::trace;
 use bytes::Bytes;
 use futures::FutureExt;
-use http_body::{Body, Frame, SizeHint};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::HOST;
-use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
-use std::collections::VecDeque;
-use std::convert::Infallible;
+use hyper::{Method, StatusCode};
 use std::future::poll_fn;
-use std::io;
-use std::pin::{Pin, pin};
-use std::task::{Context, Poll, Waker};
+use std::io::{self, IoSlice};
+use std::task::Poll;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tracing::Span;
 
 /// The longest body that says why a call was refused.
@@ -45,6 +39,17 @@ impl BulkRequest {
             body: Vec::new(),
         }
     }
+
+    /// `None` if the target cannot stand in a head.
+    fn head(&self, host: &str) -> Option<String> {
+        let Self { method, target, .. } = self;
+        let length: usize = self.body.iter().map(Bytes::len).sum();
+        let trace = trace::header(&Span::current());
+        let trace = trace.map_or_else(String::new, |(name, value)| format!("{name}: {value}\r\n"));
+        target.bytes().all(|it| it.is_ascii_graphic()).then(|| {
+            format!("{method} {target} HTTP/1.1\r\nhost: {host}\r\ncontent-length: {length}\r\n{trace}\r\n")
+        })
+    }
 }
 
 /// What becomes of the body of an answer.
@@ -52,19 +57,19 @@ pub(super) enum Sink<'a> {
     /// It is returned, and may have this many bytes.
     Whole(usize),
     /// If the status is 200, its pieces are passed to a function, which can refuse them. Another body is returned.
-    Pieces(&'a mut (dyn FnMut(Bytes) -> Result<(), String> + Send)),
+    Pieces(TakePiece<'a>),
 }
 
 pub(super) struct Answer {
     pub(super) status: StatusCode,
     pub(super) body: Bytes,
     pub(super) allowed_connections: Option<usize>,
+    /// The connection is of no further use.
+    pub(super) is_last: bool,
 }
 
 /// How an attempt on one connection failed.
 pub(super) enum AttemptError {
-    /// Nothing was sent.
-    Unsent(String),
     /// The connection broke before the answer began.
     Unanswered(String),
     /// The connection broke later.
@@ -73,33 +78,23 @@ pub(super) enum AttemptError {
 
 /// Dropping it closes it at once.
 pub(super) struct Connection {
-    sender: SendRequest<PiecesBody>,
-    socket: Socket,
+    /// On the heap, because the futures of calls hold a connection several times.
+    stream: Box<Stream>,
     pub(super) segments: Segments,
 }
 
-/// What reads and writes for a connection. `None` after it has ended.
-struct Socket(Option<Box<http1::Connection<TokioIo<Stream>, PiecesBody>>>);
-
 impl Connection {
-    pub(super) async fn over(mut stream: Stream, segments: Segments) -> io::Result<Self> {
+    pub(super) fn over(mut stream: Stream, segments: Segments) -> Self {
         stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
-        let handshake = http1::Builder::new()
-            .max_buf_size(READ_BYTES)
-            .handshake(TokioIo::new(stream));
-        let (sender, socket) = handshake.await.map_err(io::Error::other)?;
-        let socket = Socket(Some(Box::new(socket)));
-        Ok(Self {
-            sender,
-            socket,
+        Self {
+            stream: Box::new(stream),
             segments,
-        })
+        }
     }
 
-    /// Whether the server has left it open while it was idle.
+    /// Whether the server has left it open, and has sent nothing, while it was idle.
     pub(super) fn is_open(&mut self) -> bool {
-        self.socket.drive(&mut Context::from_waker(Waker::noop()));
-        !self.sender.is_closed()
+        self.stream.fill_buf().now_or_never().is_none()
     }
 
     pub(super) async fn exchange(
@@ -108,120 +103,56 @@ impl Connection {
         request: &BulkRequest,
         sink: &mut Sink<'_>,
     ) -> Result<Answer, AttemptError> {
-        let mut exchange = pin!(exchange(&mut self.sender, host, request, sink));
-        poll_fn(|cx| {
-            if let Poll::Ready(answer) = exchange.as_mut().poll(cx) {
-                return Poll::Ready(answer);
+        let head = request.head(host);
+        let head = head.ok_or_else(|| AttemptError::Broken("the target is no path".to_owned()))?;
+        let sent = self.send(&head, &request.body).await;
+        // A server that refuses a request may close before it has read the body. Its answer still counts.
+        let head = Head::read(&mut self.stream).await.map_err(|error| {
+            AttemptError::Unanswered(error_with_causes(sent.as_ref().err().unwrap_or(&error)))
+        })?;
+        let from = &mut self.stream;
+        let body = match sink {
+            Sink::Whole(longest) => head.read_body(from, *longest).await,
+            Sink::Pieces(_) if head.status != StatusCode::OK => {
+                head.read_body(from, MAX_REFUSAL_BYTES).await
             }
-            self.socket.drive(cx);
-            exchange.as_mut().poll(cx)
+            Sink::Pieces(take) => head.pass_body(from, *take).await.map(|()| Bytes::new()),
+        };
+        Ok(Answer {
+            status: head.status,
+            body: body.map_err(|error| AttemptError::Broken(error_with_causes(&error)))?,
+            allowed_connections: head.allowed_connections,
+            is_last: head.is_last || sent.is_err(),
         })
-        .await
+    }
+
+    /// Lets other work run between large writes: one task sends all shards of a chunk.
+    async fn send(&mut self, head: &str, body: &[Bytes]) -> io::Result<()> {
+        let pieces = std::iter::once(head.as_bytes()).chain(body.iter().map(|it| &**it));
+        let mut slices: Vec<_> = pieces.map(IoSlice::new).collect();
+        let mut left = &mut slices[..];
+        loop {
+            match self.stream.write_vectored(left).await? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                written => IoSlice::advance_slices(&mut left, written),
+            }
+            if left.is_empty() {
+                return self.stream.flush().await;
+            }
+            let_others_run().await;
+        }
     }
 }
 
-impl Socket {
-    fn drive(&mut self, cx: &mut Context<'_>) {
-        if let Some(Poll::Ready(ended)) = self.0.as_mut().map(|socket| socket.poll_unpin(cx)) {
-            self.0 = None;
-            if let Err(error) = ended {
-                let error = error_with_causes(&error);
-                tracing::debug!(error, "a connection for bulk ended");
-            }
+/// Unlike `yield_now`, it does not wait until the thread has looked for ready sockets.
+async fn let_others_run() {
+    let mut has_paused = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_paused, true) {
+            return Poll::Ready(());
         }
-    }
-}
-
-async fn exchange(
-    sender: &mut SendRequest<PiecesBody>,
-    host: &str,
-    request: &BulkRequest,
-    sink: &mut Sink<'_>,
-) -> Result<Answer, AttemptError> {
-    let mut head = Request::builder()
-        .method(&request.method)
-        .uri(&request.target)
-        .header(HOST, host);
-    if let Some((name, value)) = trace::header(&Span::current()) {
-        head = head.header(name, value);
-    }
-    let request = head.body(PiecesBody::new(&request.body));
-    let request = request.map_err(|error| AttemptError::Broken(error.to_string()))?;
-    let ready = sender.ready().await;
-    ready.map_err(|error| AttemptError::Unsent(error_with_causes(&error)))?;
-    let response = sender.send_request(request).await;
-    let response = response.map_err(|error| match error.is_canceled() {
-        true => AttemptError::Unsent(error_with_causes(&error)),
-        false => AttemptError::Unanswered(error_with_causes(&error)),
-    })?;
-    let status = response.status();
-    let allowed = response.headers().get(ALLOWED_CONNECTIONS);
-    let allowed_connections = allowed.and_then(|value| value.to_str().ok()?.parse().ok());
-    let broken = |error: ReadBodyError| AttemptError::Broken(error_with_causes(&error));
-    let mut body = response.into_body();
-    let body = match sink {
-        Sink::Whole(longest) => body::read_body(body, *longest).await,
-        Sink::Pieces(_) if status != StatusCode::OK => {
-            body::read_body(body, MAX_REFUSAL_BYTES).await
-        }
-        Sink::Pieces(take) => {
-            while let Some(piece) = body::next_piece(&mut body, None).await.map_err(broken)? {
-                take(piece).map_err(AttemptError::Broken)?;
-            }
-            Ok(Bytes::new())
-        }
-    };
-    Ok(Answer {
-        status,
-        body: body.map_err(broken)?,
-        allowed_connections,
+        cx.waker().wake_by_ref();
+        Poll::Pending
     })
-}
-
-/// A body of pieces in memory. It lets other work run between large pieces: one task sends all shards of a chunk.
-struct PiecesBody {
-    pieces: VecDeque<Bytes>,
-    pauses: bool,
-}
-
-impl PiecesBody {
-    fn new(pieces: &[Bytes]) -> Self {
-        Self {
-            pieces: pieces.iter().cloned().collect(),
-            pauses: false,
-        }
-    }
-}
-
-impl Body for PiecesBody {
-    type Data = Bytes;
-    type Error = Infallible;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        if std::mem::take(&mut self.pauses) {
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        let mut piece = self.pieces.pop_front();
-        if let Some(long) = piece
-            .as_mut()
-            .filter(|piece| piece.len() > WRITE_BYTES * 3 / 2)
-        {
-            self.pieces.push_front(long.split_off(WRITE_BYTES));
-            self.pauses = true;
-        }
-        Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.pieces.is_empty()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        let bytes: usize = self.pieces.iter().map(Bytes::len).sum();
-        SizeHint::with_exact(bytes as u64)
-    }
+    .await;
 }

@@ -112,7 +112,7 @@ impl ConnectionPool {
     pub async fn call_in_pieces(
         &self,
         request: &BulkRequest,
-        mut take: impl FnMut(Bytes) -> Result<(), String> + Send,
+        mut take: impl FnMut(&[u8]) -> Result<(), String> + Send,
     ) -> Result<(StatusCode, Bytes), CallError> {
         let span = trace::client_span(&request.method, &request.target, self.peer());
         self.call_once_more(request, Sink::Pieces(&mut take))
@@ -142,7 +142,6 @@ impl ConnectionPool {
                     Err(AttemptError::Broken(why)) => return Err(broken(why)),
                     // The server may have closed it while it was idle.
                     Err(AttemptError::Unanswered(_)) => maybe_executed = true,
-                    Err(AttemptError::Unsent(_)) => {}
                 }
             }
             let unsent = |why: String| match maybe_executed {
@@ -154,10 +153,8 @@ impl ConnectionPool {
                 .inspect_err(|_| self.dialer.doubt(Doubt::Stalled))
                 .map_err(unsent)?;
             let answered = self.exchange(connection, request, &mut sink).await;
-            answered.map_err(|failed| match failed {
-                AttemptError::Unsent(why) => unsent(why),
-                AttemptError::Unanswered(why) | AttemptError::Broken(why) => broken(why),
-            })
+            answered
+                .map_err(|(AttemptError::Unanswered(why) | AttemptError::Broken(why))| broken(why))
         };
         let within = self.limits.connect + self.limits.answer;
         let answered = timeout(within, exchange).await;
@@ -176,7 +173,9 @@ impl ConnectionPool {
         let name = self.peer().server_name();
         let answer = connection.exchange(&name.to_str(), request, sink).await?;
         self.turns.allow(answer.allowed_connections);
-        self.put_back(connection);
+        if !answer.is_last {
+            self.put_back(connection);
+        }
         Ok((answer.status, answer.body))
     }
 
@@ -204,10 +203,9 @@ impl ConnectionPool {
 
     /// A new connection, or why there is none.
     async fn connect(&self, segments: Segments) -> Result<Connection, String> {
-        let connect =
-            async { Connection::over(self.dialer.connect(segments.into()).await?, segments).await };
-        match timeout(self.limits.connect, connect).await {
-            Ok(connected) => connected.map_err(|error| error_with_causes(&error)),
+        match timeout(self.limits.connect, self.dialer.connect(segments.into())).await {
+            Ok(Ok(stream)) => Ok(Connection::over(stream, segments)),
+            Ok(Err(error)) => Err(error_with_causes(&error)),
             Err(_) => Err("connecting takes too long".to_owned()),
         }
     }

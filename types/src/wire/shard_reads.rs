@@ -57,7 +57,7 @@ impl AnswerDecoder {
     ///
     /// # Errors
     /// When the bytes are no answer.
-    pub fn next(&mut self, piece: &mut Bytes) -> Result<Option<Answer>, MalformedAnswer> {
+    pub fn next(&mut self, piece: &mut &[u8]) -> Result<Option<Answer>, MalformedAnswer> {
         let of_head = piece.len().min(HEAD_BYTES - self.head.len());
         self.head.extend_from_slice(&piece[..of_head]);
         piece.advance(of_head);
@@ -68,11 +68,11 @@ impl AnswerDecoder {
         if length > MAX_ANSWER_BYTES {
             return Err(MalformedAnswer);
         }
-        // A copy: blocks may stay in a cache, and must not keep the rest of the piece in memory.
         let missing = length - self.body.len();
         self.body.reserve(missing);
-        self.body
-            .extend_from_slice(&piece.split_to(missing.min(piece.len())));
+        let of_body = missing.min(piece.len());
+        self.body.extend_from_slice(&piece[..of_body]);
+        piece.advance(of_body);
         if self.body.len() < length {
             return Ok(None);
         }
@@ -95,7 +95,7 @@ mod tests {
 
     fn decode(body: &[u8], piece: usize) -> Result<Vec<Answer>, MalformedAnswer> {
         let (mut decoder, mut answers) = (AnswerDecoder::default(), Vec::new());
-        for mut piece in body.chunks(piece).map(Bytes::copy_from_slice) {
+        for mut piece in body.chunks(piece) {
             while let Some(answer) = decoder.next(&mut piece)? {
                 answers.push(answer);
             }
