@@ -94,6 +94,16 @@ pub(super) fn rows(g: &mut Samples) {
         earlier_ends: Vec::new(),
     };
     g.check_row("export", &EXPORTS, &(BUCKET, 7), &export);
+    let restored = ExportRow {
+        earlier_ends: vec![6],
+        ..export
+    };
+    g.check_row(
+        "export after a restore",
+        &EXPORTS,
+        &(BUCKET, 1_000_000_001),
+        &restored,
+    );
     g.check_row("carry-over", &CARRY_OVERS, &BUCKET, &86_400_000);
     for (name, kind, bytes) in [("arrival", ARRIVAL, 5000), ("departure", DEPARTURE, 0)] {
         let change = ChangeRow {
