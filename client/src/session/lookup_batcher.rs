@@ -7,7 +7,7 @@
 //!    `--- waits; when a call ends, the next one carries all waiting lookups, up to MAX_LOOKUPS
 //! ```
 //!
-//! Waiting gains nothing once a call is full. So a larger machine sends further calls, but only full ones.
+//! Waiting gains nothing once a call is full. So further calls are sent, but only full ones: more on a larger machine.
 //!
 //! An idle gateway loses no time by this, and a busy one sends fewer and longer calls. What always holds: a lookup is
 //! sent after it was requested, so that its answer is as linearizable as that of a call of its own; it waits only while
@@ -29,8 +29,10 @@ use types::wire::MetadataService;
 use types::wire::metadata::{LocatedObject, Lookup, MAX_LOOKUPS, MetadataError};
 use types::wire::origin::Origins;
 
-/// Calls in flight to one server at a time.
-const MAX_CALLS: usize = 4;
+/// Calls in flight to one server that need not be full. With four, eight readers hardly share a call.
+const MAX_CALLS: usize = 2;
+/// The same with the full ones, on the smallest machine.
+const MAX_FULL_CALLS: usize = 4;
 /// After a server did not know calls for several lookups, they are tried again only after this time. The server may run
 /// a newer build by then.
 const BATCH_RETRY_AFTER: Duration = Duration::from_secs(60);
@@ -124,7 +126,7 @@ impl LookupBatcher {
             shared: Arc::new(SharedQueue {
                 metadata,
                 state: Mutex::default(),
-                most_calls: machine.scaled(MAX_CALLS),
+                most_calls: machine.scaled(MAX_FULL_CALLS),
             }),
             senders: Mutex::default(),
             runtime: Handle::current(),

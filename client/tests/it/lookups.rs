@@ -8,8 +8,9 @@ use types::wire::metadata::{Bucket, LookupRange};
 
 const OBJECTS: usize = 20;
 const AT_ONCE: usize = 400;
-/// The most calls in flight, and the most lookups in one call.
-const CALLS: u64 = 4;
+/// The most calls in flight that are not full, the most with the full ones, and the most lookups in one call.
+const CALLS: u64 = 2;
+const FULL_CALLS: u64 = 4;
 const LONGEST: u64 = 64;
 
 fn name(number: usize) -> String {
@@ -85,7 +86,7 @@ async fn failed_calls_fail_nobody() {
     world.service.forget_lookups();
     all_are_answered(&world).await;
     let refused = world.service.calls("lookups");
-    assert!((1..=CALLS).contains(&refused), "{refused}");
+    assert!((1..=FULL_CALLS).contains(&refused), "{refused}");
     all_are_answered(&world).await;
     assert_eq!(
         world.service.calls("lookups"),

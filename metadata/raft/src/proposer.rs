@@ -26,7 +26,7 @@ use types::background::essential;
 /// Between two attempts to propose while a quorum has yet to confirm this leader. One round trip confirms it.
 pub(crate) const LEASE_POLL: Duration = Duration::from_millis(10);
 /// So many commits may be under way in entries of their own. None begins while a batch is under way.
-const SINGLE_ENTRIES: usize = 16;
+const SINGLE_ENTRIES: usize = 2;
 /// So many batches may be under way before commits wait for a batch to fill.
 const EAGER_BATCHES: usize = 2;
 /// A batch is full at either limit. They are low because the log keeps a number of entries, whatever their size.
