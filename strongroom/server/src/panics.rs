@@ -130,6 +130,7 @@ mod tests {
         ("gateway/src/http/listener.rs", 1),
         ("gateway/src/s3/batch/entry_stream.rs", 3),
         ("gateway/src/s3/frontend/label_header.rs", 1),
+        ("gateway/src/s3/transfer/send.rs", 1),
         ("metadata/raft/src/network/wire_server/snapshots.rs", 1),
         ("metadata/core/src/server/mod.rs", 1),
         ("rpc/src/bulk/link_speed.rs", 1),
