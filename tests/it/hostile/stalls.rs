@@ -130,13 +130,11 @@ async fn stalled_clients_are_disconnected() {
         let whole = support::check(&client, "bucket", "big", big).await;
         whole.expect("what they held is free for others");
     }
-    let after = Vitals::of(pid).expect("it runs");
-    assert!(
-        after.resident <= before.resident + MEMORY,
-        "{} bytes resident before, {} after",
-        before.resident,
-        after.resident
-    );
+    // The allocator returns freed memory to the kernel only after a while.
+    let most = before.resident + MEMORY;
+    wait_until(&format!("at most {most} bytes are resident"), SLACK, || {
+        Vitals::of(pid).expect("it runs").resident <= most
+    });
     let log = std::fs::read_to_string(cluster.log()).expect("it has a log");
     assert!(!log.contains("panicked"), "a thread panicked");
     cluster.stop().expect("it stops");
