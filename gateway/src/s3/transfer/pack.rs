@@ -162,8 +162,10 @@ impl Plaintext {
         Some(taken)
     }
 
-    /// `None`: more has to arrive first.
-    pub(super) fn take_record<T: DeserializeOwned>(&mut self) -> Result<Option<T>, Malformed> {
+    /// A record, and its length in bytes. `None`: more has to arrive first.
+    pub(super) fn take_record<T: DeserializeOwned>(
+        &mut self,
+    ) -> Result<Option<(T, usize)>, Malformed> {
         if self.awaited.is_none() {
             let length = self.take_exactly(4).and_then(|bytes| bytes.try_into().ok());
             self.awaited = length.map(|length| u32::from_be_bytes(length) as usize);
@@ -178,7 +180,8 @@ impl Plaintext {
             return Ok(None);
         };
         self.awaited = None;
-        codec::decode(&record).map(Some).map_err(|_| Malformed)
+        let value = codec::decode(&record).map_err(|_| Malformed)?;
+        Ok(Some((value, length)))
     }
 
     fn take_exactly(&mut self, length: usize) -> Option<Vec<u8>> {
@@ -210,7 +213,7 @@ mod tests {
         let (mut plain, mut entries) = (Plaintext::default(), Vec::new());
         for piece in bytes.chunks(piece) {
             plain.push(Bytes::copy_from_slice(piece));
-            while let Some(entry) = plain.take_record()? {
+            while let Some((entry, _)) = plain.take_record()? {
                 entries.push(entry);
             }
         }

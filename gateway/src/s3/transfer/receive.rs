@@ -6,7 +6,7 @@
 //! read, one after the other.
 
 use super::arrival::{Admission, Arrivals, put_note};
-use super::pack::{Content, Entry, MAX_ENTRIES, MAX_RECORD_BYTES, PackStart, Plaintext, record};
+use super::pack::{Content, Entry, MAX_ENTRIES, MAX_RECORD_BYTES, PackStart, Plaintext};
 use super::runs::SMALL_BYTES;
 use super::store::PartOutcome;
 use super::write_queue::{Room, WriteQueue};
@@ -65,7 +65,7 @@ pub(crate) async fn put_pack(call: &Call, payload: Payload) -> S3Result<Response
         plain: Plaintext::default(),
         has_ended: false,
     };
-    let start: PackStart = reader.record().await?;
+    let (start, _) = reader.record::<PackStart>().await?;
     if start.place != *next {
         return Err(refused(match start.place.number == next.number {
             true => "this pack does not follow the one before, since the sender has erased a record or left one out in between; export the version again".to_owned(),
@@ -98,7 +98,7 @@ async fn store_all<'a>(
     }
     let mut small = Vec::new();
     for _ in 0..start.entries {
-        let entry: Entry = reader.record().await?;
+        let (entry, record_bytes) = reader.record::<Entry>().await?;
         let bytes = reader.bytes(entry.length());
         let is_part = matches!(entry.content, Content::Part(..));
         let admission = match is_part || entry.length() > SMALL_BYTES {
@@ -138,7 +138,9 @@ async fn store_all<'a>(
             }
             (_, Some(Admission::Store(mirror))) => mirror.store(&entry, bytes).await?,
             (_, None) => {
-                let room = queue.reserve(shares_of(&entry)).await?;
+                let room = queue
+                    .reserve(shares_of(entry.length(), record_bytes))
+                    .await?;
                 let pieces: Vec<Bytes> = bytes.try_collect().await?;
                 // A piece would keep its whole frame in memory.
                 let copy: Vec<u8> = pieces.concat();
@@ -161,10 +163,10 @@ async fn store_all<'a>(
 }
 
 /// The room of a small entry follows its bytes or its record, whichever is nearer to its limit.
-fn shares_of(entry: &Entry) -> u32 {
+fn shares_of(bytes: u64, record_bytes: usize) -> u32 {
     let part = |length: u64, most: u64| (length * u64::from(MAX_SHARES)).div_ceil(most);
-    let of_record = part(record(entry).len() as u64, MAX_RECORD_BYTES as u64);
-    let shares = of_record.max(part(entry.length(), SMALL_BYTES));
+    let of_record = part(record_bytes as u64, MAX_RECORD_BYTES as u64);
+    let shares = of_record.max(part(bytes, SMALL_BYTES));
     u32::try_from(shares).unwrap_or(MAX_SHARES).min(MAX_SHARES)
 }
 
@@ -214,7 +216,7 @@ impl PackReader {
             .ok_or_else(|| refused("the pack is cut short"))
     }
 
-    async fn record<T: DeserializeOwned>(&mut self) -> S3Result<T> {
+    async fn record<T: DeserializeOwned>(&mut self) -> S3Result<(T, usize)> {
         loop {
             if let Some(record) = self.plain.take_record().map_err(|_| altered())? {
                 return Ok(record);
@@ -257,36 +259,24 @@ fn altered() -> S3Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::s3::transfer::pack::PackedObject;
-    use types::size::ByteCount;
-    use types::wire::metadata::{ObjectLock, Tags, WallTime};
 
     /// More than [`MAX_SHARES`] would let the reader wait for room that only its own entries hold.
     #[test]
     fn an_entry_takes_room_for_its_bytes_and_for_its_record() {
         let cases = [
-            (0, 0, 1),
-            (10 << 10, 0, 1),
+            (0, 100, 1),
+            (10 << 10, 100, 1),
             (SMALL_BYTES / 2, 0, 3),
             (SMALL_BYTES, 0, MAX_SHARES),
             (0, MAX_RECORD_BYTES / 2, 3),
             (SMALL_BYTES, MAX_RECORD_BYTES, MAX_SHARES),
         ];
-        for (length, tag_length, shares) in cases {
-            let object = PackedObject {
-                length: ByteCount::new(length),
-                modified: WallTime(0),
-                attributes: Box::default(),
-                tags: Tags(vec![("a".to_owned(), "b".repeat(tag_length))]),
-                lock: ObjectLock::default(),
-                has_named_key: false,
-                parts: 0,
-            };
-            let entry = Entry {
-                key: "key".to_owned().try_into().unwrap(),
-                content: Content::Whole(object),
-            };
-            assert_eq!(shares_of(&entry), shares, "{length}, {tag_length}");
+        for (bytes, record_bytes, shares) in cases {
+            assert_eq!(
+                shares_of(bytes, record_bytes),
+                shares,
+                "{bytes}, {record_bytes}"
+            );
         }
     }
 }
