@@ -22,11 +22,50 @@ use types::cluster_settings::Setting;
 use types::id::{BucketId, VersionId};
 use types::manifest::LocatedExtent;
 use types::name::{BucketName, ObjectKey};
+use types::secret::DataKey;
 use types::size::{ByteCount, ByteOffset};
 use types::wire::metadata::{
     Bucket, ListEntry, ListObjects, ListPage, LocatedObject, Lookup, MAX_LOOKUPS, MetadataError,
     ObjectLock, WallTime,
 };
+
+/// A lookup, and what the rows have for it.
+type LookupRows = (Lookup, Result<FoundObject, MetadataError>);
+
+/// An earlier lookup of the same object in the same call. Both have seen the rows of one moment, so what was opened for
+/// it need not be opened again. A training batch has many ranges of few objects.
+#[derive(Clone, Copy)]
+struct EarlierLookup<'a> {
+    found: &'a FoundObject,
+    answer: &'a LocatedObject,
+}
+
+impl<'a> EarlierLookup<'a> {
+    /// The last one that has succeeded. `answers` are those to the first lookups of `all`.
+    fn of(
+        request: &Lookup,
+        all: &'a [LookupRows],
+        answers: &'a [Result<LocatedObject, MetadataError>],
+    ) -> Option<Self> {
+        let mut answered = all.iter().zip(answers).rev();
+        answered.find_map(|((earlier, found), answer)| {
+            let is_same = earlier.key == request.key
+                && earlier.bucket == request.bucket
+                && earlier.version == request.version;
+            match (found, answer) {
+                (Ok(found), Ok(answer)) if is_same => Some(Self { found, answer }),
+                _ => None,
+            }
+        })
+    }
+
+    /// The data key of an extent, if this lookup had the same reference.
+    fn key_of(self, extent: &FoundExtent) -> Option<DataKey> {
+        let mut known = self.found.extents.iter().zip(&self.answer.extents);
+        let (_, opened) = known.find(|(known, _)| known.extent == extent.extent)?;
+        Some(opened.key.clone())
+    }
+}
 
 impl Objects {
     pub(crate) async fn lookup(&self, request: Lookup) -> Result<LocatedObject, MetadataError> {
@@ -52,7 +91,7 @@ impl Objects {
             return Err(MetadataError::Malformed(text));
         }
         let _under_way = self.core.load.begin(requests.len());
-        let found = self
+        let all: Vec<LookupRows> = self
             .core
             .read_objects(requests.len(), move |store| {
                 let mut fences = FenceCheck::new(store);
@@ -67,12 +106,16 @@ impl Objects {
                     .collect::<Result<Vec<_>, _>>()
             })
             .await?;
-        let mut answers = Vec::with_capacity(found.len());
-        for (request, found) in found {
-            answers.push(match found {
-                Ok(found) => self.located(&request, found).await,
-                Err(error) => Err(error),
-            });
+        let mut answers: Vec<Result<LocatedObject, MetadataError>> = Vec::with_capacity(all.len());
+        for (request, found) in &all {
+            let answer = match found {
+                Ok(found) => {
+                    let earlier = EarlierLookup::of(request, &all, &answers);
+                    self.open_found(request, found, earlier).await
+                }
+                Err(error) => Err(error.clone()),
+            };
+            answers.push(answer);
         }
         Ok(answers)
     }
@@ -83,13 +126,23 @@ impl Objects {
         request: &Lookup,
         found: FoundObject,
     ) -> Result<LocatedObject, MetadataError> {
-        let valid_for_ms = self.valid_for_ms(&found)?;
+        self.open_found(request, &found, None).await
+    }
+
+    async fn open_found(
+        &self,
+        request: &Lookup,
+        found: &FoundObject,
+        earlier: Option<EarlierLookup<'_>>,
+    ) -> Result<LocatedObject, MetadataError> {
+        let valid_for_ms = self.valid_for_ms(found)?;
         let object = (found.bucket, &request.key);
         self.verify(object, found.version, found.length, &found.looked_at)
             .await?;
-        let attributes = match &found.head {
-            Some(head) => self.attributes(found.bucket, &request.key, head).await?,
-            None => Attributes::default(),
+        let attributes = match (&found.head, earlier) {
+            (Some(_), Some(earlier)) => earlier.answer.attributes.clone(),
+            (Some(head), None) => self.attributes(found.bucket, &request.key, head).await?,
+            (None, _) => Attributes::default(),
         };
         if let Some(erasure) = attributes
             .erased
@@ -100,7 +153,20 @@ impl Objects {
         }
         let mut extents = Vec::with_capacity(found.extents.len());
         for extent in &found.extents {
-            extents.push(self.open_extent(request, &found, extent).await?);
+            let known = earlier.and_then(|earlier| earlier.key_of(extent));
+            let key = match known {
+                Some(key) => key,
+                None => self.data_key(request, found, extent).await?,
+            };
+            extents.push(LocatedExtent {
+                object_offset: extent.object_offset,
+                blob: extent.extent.blob,
+                blob_offset: extent.extent.offset,
+                length: extent.extent.length,
+                blob_length: extent.blob_length,
+                key,
+                place: extent.place.clone(),
+            });
         }
         let parts = found.head.as_ref().and_then(|head| head.manifest);
         Ok(LocatedObject {
@@ -155,12 +221,12 @@ impl Objects {
         Ok(())
     }
 
-    async fn open_extent(
+    async fn data_key(
         &self,
         request: &Lookup,
         found: &FoundObject,
         extent: &FoundExtent,
-    ) -> Result<LocatedExtent, MetadataError> {
+    ) -> Result<DataKey, MetadataError> {
         let row = &extent.extent;
         let version = wrap::wrapping_version(&row.wrap).map_err(|_| MetadataError::RowDamaged)?;
         let key = self.core.bucket_key(found.bucket, version).await?;
@@ -173,18 +239,8 @@ impl Objects {
             part: row.part,
             length: row.length,
         };
-        let key = key
-            .unwrap_reference(&row.wrap, &context)
-            .map_err(|error| report_damaged("a reference", found.bucket, error))?;
-        Ok(LocatedExtent {
-            object_offset: extent.object_offset,
-            blob: row.blob,
-            blob_offset: row.offset,
-            length: row.length,
-            blob_length: extent.blob_length,
-            key,
-            place: extent.place.clone(),
-        })
+        key.unwrap_reference(&row.wrap, &context)
+            .map_err(|error| report_damaged("a reference", found.bucket, error))
     }
 
     pub(crate) async fn attributes(

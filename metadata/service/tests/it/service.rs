@@ -271,6 +271,9 @@ async fn many_lookups_in_one_call() {
         ("one", LookupRange::Nothing),
         ("one", beyond),
         ("two", LookupRange::All),
+        ("one", LookupRange::All),
+        ("two", LookupRange::From(ByteOffset::new(150))),
+        ("one", LookupRange::From(ByteOffset::new(50))),
     ]
     .map(|(name, wanted)| gateway.asked(name, wanted))
     .into();
@@ -284,7 +287,7 @@ async fn many_lookups_in_one_call() {
         let key = |answer: Result<LocatedObject, _>| Some(answer.ok()?.extents.pop()?.key);
         assert!(key(answer) == key(alone), "{lookup:?}");
     }
-    assert_eq!(found, 3);
+    assert_eq!(found, 6);
     assert!(gateway.server.lookups(Vec::new()).await.unwrap().is_empty());
     let most = vec![asked[0].clone(); MAX_LOOKUPS];
     assert_eq!(
