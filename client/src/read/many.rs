@@ -23,8 +23,8 @@ use crate::read::fetched::open_segment;
 use crate::read::plan::ShardRead;
 use crate::{Client, KnownBucket};
 use bytes::Bytes;
-use futures::future::{join_all, try_join_all};
-use std::collections::BTreeMap;
+use futures::future::{join_all, try_join, try_join_all};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -35,6 +35,13 @@ use types::wire::metadata::{
     LocatedObject, Lookup, LookupRange, MAX_LOOKUPS, MetadataError, ObjectVersion,
 };
 use types::{ObjectKey, VersionId};
+
+/// A piece is copied if its segment is at least this many times as long. The next segment is then decrypted into the same
+/// buffer, which is still in the processor's cache.
+const COPIED_FRACTION: usize = 4;
+
+/// The bytes of one segment for a range: the number of the range, the number of the piece in it, and the bytes.
+type Piece = (usize, usize, Bytes);
 
 /// A range to look up.
 #[derive(Clone, Debug)]
@@ -71,13 +78,9 @@ impl Client {
     /// Looks ranges up, and reads nothing. Objects without a named version share calls. The answers are in the order of
     /// `wanted`.
     pub async fn locate(&self, wanted: &[WantedRange<'_>]) -> Vec<Result<LocatedRange, GetError>> {
-        let calls = wanted
-            .chunks(MAX_LOOKUPS)
-            .map(|some| self.locate_some(some));
-        join_all(calls).await.into_iter().flatten().collect()
-    }
-
-    async fn locate_some(&self, wanted: &[WantedRange<'_>]) -> Vec<Result<LocatedRange, GetError>> {
+        if wanted.is_empty() {
+            return Vec::new();
+        }
         let sent = Instant::now();
         let context = &self.context;
         let lookups = wanted.iter().filter(|one| one.version.is_none());
@@ -186,10 +189,8 @@ impl Client {
             }
         }
         let merged = merge_reads(reads);
-        for read in try_join_all(merged.iter().map(|read| read.execute(&self.context))).await? {
-            for (range, piece, bytes) in read {
-                pieces[range][piece] = bytes;
-            }
+        for (range, piece, bytes) in execute_reads(&self.context, &merged).await? {
+            pieces[range][piece] = bytes;
         }
         Ok(pieces)
     }
@@ -219,18 +220,24 @@ impl LocatedRange {
 }
 
 impl ClientContext {
-    /// Looks current versions up, in one call for each server whose share they are. There is an answer to each lookup,
-    /// in order.
+    /// Looks current versions up, in as few calls as possible to each server whose share they are. There is an answer
+    /// to each lookup, in order.
     async fn look_up_several(
         &self,
         lookups: Vec<Lookup>,
     ) -> Vec<Result<LocatedObject, MetadataError>> {
         let mut shares: BTreeMap<_, (Vec<usize>, Vec<Lookup>)> = BTreeMap::new();
+        let mut full: Vec<(Vec<usize>, Vec<Lookup>)> = Vec::new();
         for (place, lookup) in lookups.into_iter().enumerate() {
             let replica = self.metadata.replica_for(&lookup.key);
-            shares.entry(replica).or_default().extend([(place, lookup)]);
+            let share = shares.entry(replica).or_default();
+            if share.0.len() == MAX_LOOKUPS {
+                full.push(std::mem::take(share));
+            }
+            share.extend([(place, lookup)]);
         }
-        let calls = shares.into_values().map(async |(places, lookups)| {
+        full.extend(shares.into_values());
+        let calls = full.into_iter().map(async |(places, lookups)| {
             places.into_iter().zip(self.look_up_together(lookups).await)
         });
         let mut answers: Vec<_> = join_all(calls).await.into_iter().flatten().collect();
@@ -321,6 +328,33 @@ fn merge_reads(mut reads: Vec<RangeRead>) -> Vec<MergedRead> {
     merged
 }
 
+/// Reads and decrypts. Blocks that are in memory are decrypted one after the other while the disks work, because a future
+/// for each would cost a good part of what its decryption does.
+async fn execute_reads(
+    context: &Arc<ClientContext>,
+    reads: &[MergedRead],
+) -> Result<Vec<Piece>, GetError> {
+    let mut in_memory: Vec<(&MergedRead, VecDeque<Bytes>)> = Vec::new();
+    let mut on_disks: Vec<&MergedRead> = Vec::new();
+    for read in reads {
+        match read.blocks_in_memory(context)? {
+            Some(blocks) => in_memory.push((read, blocks)),
+            None => on_disks.push(read),
+        }
+    }
+    let fetched = try_join_all(on_disks.into_iter().map(|read| read.fetch(context)));
+    let opened = async move {
+        let mut pieces = Vec::with_capacity(in_memory.len());
+        for (read, blocks) in in_memory {
+            read.open(context, blocks, &mut pieces).await?;
+        }
+        Ok::<Vec<Piece>, GetError>(pieces)
+    };
+    let (fetched, mut pieces) = try_join(fetched, opened).await?;
+    pieces.extend(fetched.into_iter().flatten());
+    Ok(pieces)
+}
+
 impl MergedRead {
     /// Whether `next`, which begins no earlier, can be read with it.
     fn takes(&self, next: &RangeRead) -> bool {
@@ -336,20 +370,38 @@ impl MergedRead {
             && end - self.read.first_block <= MAX_READ_BLOCKS
     }
 
-    /// Reads and decrypts. Returns pieces, each with the number of its range and its own.
-    async fn execute(
+    /// Its blocks, if they came with the lookup or are in the read cache.
+    fn blocks_in_memory(
+        &self,
+        context: &ClientContext,
+    ) -> Result<Option<VecDeque<Bytes>>, GetError> {
+        let first = &self.users[0];
+        match &first.source {
+            ReadSource::Inline(sealed) => Ok(Some(VecDeque::from([sealed.clone()]))),
+            ReadSource::Disk(..) => {
+                let chunk = first.extent.chunk(self.read.chunk)?;
+                Ok(context.read_cache.get(&self.read.cache_key(&chunk)))
+            }
+        }
+    }
+
+    /// Reads its blocks from disks, and decrypts them.
+    async fn fetch(&self, context: &Arc<ClientContext>) -> Result<Vec<Piece>, GetError> {
+        let (extent, path) = (&self.users[0].extent, ReadPath::DirectOrRebuilt);
+        let blocks = fetch_blocks(context, extent, &self.read, path).await?;
+        let mut pieces = Vec::with_capacity(self.users.len());
+        self.open(context, blocks, &mut pieces).await?;
+        Ok(pieces)
+    }
+
+    /// Decrypts its blocks, and adds what its users want of them to `pieces`.
+    async fn open(
         &self,
         context: &Arc<ClientContext>,
-    ) -> Result<Vec<(usize, usize, Bytes)>, GetError> {
+        blocks: VecDeque<Bytes>,
+        pieces: &mut Vec<Piece>,
+    ) -> Result<(), GetError> {
         let extent = &self.users[0].extent;
-        let blocks = match &self.users[0].source {
-            ReadSource::Inline(sealed) => [sealed.clone()].into(),
-            ReadSource::Disk(..) => {
-                let path = ReadPath::DirectOrRebuilt;
-                fetch_blocks(context, extent, &self.read, path).await?
-            }
-        };
-        let mut pieces = Vec::with_capacity(self.users.len());
         for (number, sealed) in blocks.into_iter().enumerate() {
             let read = ShardRead {
                 first_block: self.read.first_block + number,
@@ -361,11 +413,14 @@ impl MergedRead {
                 let blocks = user.read.rows();
                 if blocks.contains(&read.first_block) {
                     let piece = user.first_piece + read.first_block - blocks.start;
-                    let wanted = user.extent.wanted_of(read.first_segment, &plain);
+                    let mut wanted = user.extent.wanted_of(read.first_segment, &plain);
+                    if self.users.len() == 1 && wanted.len() * COPIED_FRACTION <= plain.len() {
+                        wanted = Bytes::copy_from_slice(&wanted);
+                    }
                     pieces.push((user.range, piece, wanted));
                 }
             }
         }
-        Ok(pieces)
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Many ranges that are looked up in few calls and read together.
 
 use crate::fake::{Fault, World, config, key, noise, range};
-use client::{GetError, LocatedRange, WantedRange};
+use client::{ClientConfig, GetError, LocatedRange, WantedRange};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use types::size::{ByteCount, ByteOffset};
@@ -106,6 +106,7 @@ async fn lookups_share_calls() {
         .collect();
     for older in [false, true] {
         let before = world.service.calls("lookup");
+        let shared_before = world.service.calls("lookups");
         if older {
             world.service.forget_lookups();
         }
@@ -119,6 +120,10 @@ async fn lookups_share_calls() {
             }
         }
         assert_eq!(world.service.calls("lookup") > before, older);
+        if !older {
+            // A call takes 64 lookups.
+            assert_eq!(world.service.calls("lookups") - shared_before, 4);
+        }
     }
 }
 
@@ -138,6 +143,39 @@ async fn neighbours_are_read_at_once() {
     let read = read(&world, &located).await.unwrap();
     assert!(read.concat() == bytes[..60 * 10_240]);
     assert_eq!(world.disks.reads.load(Ordering::Relaxed), before + 1);
+}
+
+/// Ranges from the read cache and ranges from disks keep their places, and a cached segment is not read again.
+/// Method: a short range in every fourth segment; then in every second, so that half of them are cached.
+#[tokio::test]
+async fn cached_and_other_ranges_are_read_together() {
+    let config = ClientConfig {
+        read_cache: ByteCount::new(64 << 20),
+        ..config()
+    };
+    let world = World::with("4+2", 2, config);
+    let bytes = noise(4 << 20, 1);
+    world.put("tokens", &bytes, 1 << 20).await.unwrap();
+    // distance in segments, offset in the segment, whether disks are read
+    for (step, offset, reads_disks) in [(4, 0, true), (2, 8192, true), (2, 30_000, false)] {
+        let segments = (0..64_u64).step_by(step);
+        let starts: Vec<u64> = segments.map(|at| at * SEGMENT + offset).collect();
+        let wanted: Vec<_> = starts
+            .iter()
+            .map(|start| ("tokens", range(*start, 8192)))
+            .collect();
+        let located = locate(&world, &wanted).await;
+        let located: Vec<_> = located.into_iter().map(Result::unwrap).collect();
+        let before = world.disks.reads.load(Ordering::Relaxed);
+        let served = read(&world, &located).await.unwrap();
+        assert_eq!(served.len(), starts.len());
+        for (start, served) in starts.into_iter().zip(served) {
+            let start = usize::try_from(start).unwrap();
+            assert!(served == bytes[start..start + 8192], "{start}");
+        }
+        let after = world.disks.reads.load(Ordering::Relaxed);
+        assert_eq!(after > before, reads_disks, "{step} {offset}");
+    }
 }
 
 /// A range that was looked up long ago is looked up again before it is read. If the object was replaced and its bytes

@@ -1,7 +1,7 @@
 //! The entries of an answer, in order, read ahead of the client.
 //!
 //! ```text
-//! lines --64 at a time--> lookups --> groups of entries --memory--> reads --> tar --> client
+//! lines --128 at a time--> lookups --> groups of entries --memory--> reads --> tar --> client
 //! ```
 //!
 //! A group is one task, so that an entry of a few kilobytes costs no task of its own. What always holds:
@@ -27,10 +27,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// Lines that are looked up in one call.
-const LOOKED_UP_TOGETHER: usize = 64;
-/// Lookups in flight.
-const LOOKUPS_AHEAD: usize = 4;
+/// Lines that are looked up together. They are more than a call takes, because busy metadata servers divide them.
+const LOOKED_UP_TOGETHER: usize = 128;
+/// Such sets of lines in flight.
+const LOOKUPS_AHEAD: usize = 3;
 /// A group has at most this many entries, and about this many bytes.
 const GROUP_ENTRIES: usize = 32;
 const GROUP_BYTES: u64 = 1 << 20;

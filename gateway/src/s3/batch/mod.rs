@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! lines          JSON lines -> items
-//! plan           items -> ranges that the caller may read; permissions and lookups, 64 at a time
+//! plan           items -> ranges that the caller may read; permissions and lookups, 128 at a time
 //! entry_stream   ranges -> bytes, read ahead in order, with bounded memory
 //! tar_writer     bytes -> tar
 //! ```
