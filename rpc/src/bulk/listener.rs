@@ -1,7 +1,7 @@
 //! The server's end: limits connections in number and time, and lets running requests finish at the end.
 
 use super::callers::Callers;
-use super::{ALLOWED_CONNECTIONS, ALPN_HTTP_1_1, READ_BYTES, WRITE_BYTES};
+use super::{ALLOWED_CONNECTIONS, ALPN_HTTP_1_1, WRITE_BYTES};
 use crate::connection::accept::{
     ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, listen_tcp,
 };
@@ -21,6 +21,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use types::ByteCount;
+
+/// A server takes this much from TLS at a time. More would leave a core's own cache before it is copied to its place.
+const READ_BYTES: usize = 128 << 10;
 
 /// Limits of a listener. The defaults are for production.
 #[derive(Clone, Debug)]

@@ -28,7 +28,5 @@ const ALPN_HTTP_1_1: &[u8] = b"http/1.1";
 /// TLS encrypts this much before it writes to the socket. With its default of 64 KiB, a shard takes 17 system calls, each
 /// of which wakes the other end.
 const WRITE_BYTES: usize = 256 << 10;
-/// A server takes this much from TLS at a time. More would leave a core's own cache before it is copied to its place.
-const READ_BYTES: usize = 128 << 10;
 /// In each answer: how many connections its caller may have to this server.
 const ALLOWED_CONNECTIONS: &str = "strongroom-connections";
