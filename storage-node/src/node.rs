@@ -31,7 +31,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use types::placement::{GroupTable, Slot};
 use types::shard::ChunkDescription;
 use types::wire::ShardStore;
@@ -463,6 +463,16 @@ impl Node {
     ) -> Result<(), PutError> {
         self.throttle().count_foreground_request();
         self.put_shard(put, Some(buffer), Allowance::Free).await
+    }
+
+    /// As [`DiskHandle::room_for_writes`]. `None` if the disk is not open.
+    pub(crate) async fn room_for_writes(
+        &self,
+        disk: DiskId,
+        count: usize,
+    ) -> Option<OwnedSemaphorePermit> {
+        let open_disk = self.open_disk(disk)?;
+        open_disk.room_for_writes(count).await
     }
 
     /// Like [`ShardStore::put`], but does not count as a client request.

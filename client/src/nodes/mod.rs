@@ -5,6 +5,8 @@
 //!                              `--elsewhere-------> over the wire (remote.rs)
 //! ```
 //!
+//! Short reads and writes share exchanges on the wire (`shared_exchanges.rs`, `batcher.rs`).
+//!
 //! Beside it: the group table and the choice of groups (`placement.rs`, `group_choice.rs`), the requests that wait for
 //! each disk (`disk_queue.rs`), what this gateway noticed about disks (`disk_health.rs`, `disk_timing.rs`, `latency.rs`),
 //! the budget for further reads when a disk is late (`hedges.rs`), and scrubs, which concern every server (`scrub.rs`).
@@ -14,6 +16,7 @@
 //! names, as TLS proves; a removed server gets no calls; a server that does not answer in time counts as having no
 //! disks.
 
+mod batcher;
 pub(crate) mod disk_health;
 pub(crate) mod disk_queue;
 mod disk_timing;
@@ -21,9 +24,9 @@ mod group_choice;
 pub(crate) mod hedges;
 pub(crate) mod latency;
 pub(crate) mod placement;
-mod read_batches;
 mod remote;
 mod scrub;
+mod shared_exchanges;
 
 use bytes::Bytes;
 use ca::Credentials;

@@ -4,7 +4,7 @@
 //! off, the shard may be stored or not, and counts as not acknowledged. The same bytes may be sent again under the same
 //! key. The server itself finds stored shards that belong to no run.
 
-use super::read_batches::ReadBatches;
+use super::shared_exchanges::{SharedReads, SharedWrites};
 use bytes::Bytes;
 use ca::{Credentials, Identity, Role};
 use futures::FutureExt;
@@ -24,7 +24,8 @@ use types::{ClusterId, DiskId, NodeId, ShardKey, codec};
 /// One storage server.
 pub struct RemoteStorageNode {
     pub(super) pool: Arc<ConnectionPool>,
-    batches: ReadBatches,
+    reads: SharedReads,
+    writes: SharedWrites,
 }
 
 impl RemoteStorageNode {
@@ -42,7 +43,8 @@ impl RemoteStorageNode {
         let peer = Identity::server(cluster, Role::Storage, node);
         let pool = Arc::new(ConnectionPool::new(credentials, peer, addresses, limits)?);
         Ok(Self {
-            batches: ReadBatches::new(Arc::clone(&pool)),
+            reads: SharedReads::new(Arc::clone(&pool)),
+            writes: SharedWrites::new(Arc::clone(&pool)),
             pool,
         })
     }
@@ -187,12 +189,14 @@ impl RemoteStorageNode {
 
 impl ShardStore for RemoteStorageNode {
     fn put(&self, request: PutShard) -> BoxFuture<'_, Result<(), PutError>> {
-        self.put_shard(request).boxed()
+        self.writes
+            .put(request, move |put| self.put_shard(put))
+            .boxed()
     }
 
     fn read(&self, request: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>> {
         async move {
-            if let Some(result) = self.batches.read(request).await {
+            if let Some(result) = self.reads.read(request).await {
                 return result;
             }
             let away = ReadError::DiskUnavailable { disk: request.disk };

@@ -1,5 +1,7 @@
 //! Handles one request: checks the caller's role, and answers.
 
+mod batches;
+
 use super::budget::MemoryBudget;
 use super::meter::{RequestMeter, ServiceMeters};
 use super::{ExtraServices, ServeLimits};
@@ -9,24 +11,21 @@ use bytes::Bytes;
 use ca::{Identity, PeerCertificate, Role};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::stream::{self, FuturesUnordered, StreamExt};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use rpc::bulk::{BulkLimits, ReadBodyError, declared_length, next_piece, read_body};
-use rpc::{
-    CallResponse, Method, MinThroughput, Request, Service, StatusCode, make_response,
-    stream_response,
-};
+use rpc::{CallResponse, Method, MinThroughput, Request, Service, StatusCode, make_response};
 use serde::Serialize;
 use std::any::Any;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::timeout;
 use types::block::FRAMED_BLOCK_BYTES;
+use types::wire::ShardStore;
 use types::wire::checkup::{DiskProbes, PROBE_BYTES};
 use types::wire::disk_copy;
 use types::wire::shard_http::{self, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
 use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
-use types::wire::{ShardStore, shard_reads};
 use types::{DiskId, ShardKey, codec};
 
 pub(super) struct RequestHandler {
@@ -37,6 +36,7 @@ pub(super) struct RequestHandler {
     extra_services: ExtraServices,
     received: MemoryBudget,
     sent: MemoryBudget,
+    memory_wait: Duration,
     bulk: BulkLimits,
     meters: ServiceMeters,
 }
@@ -54,6 +54,7 @@ impl RequestHandler {
             extra_services,
             received: MemoryBudget::new(limits.receive_memory, limits.memory_wait),
             sent: MemoryBudget::new(limits.send_memory, limits.memory_wait),
+            memory_wait: limits.memory_wait,
             bulk: limits.bulk.clone(),
             meters: ServiceMeters::new(),
         }
@@ -80,6 +81,12 @@ impl RequestHandler {
         let resource = Resource::parse(request.uri().path());
         if resource == Some(Resource::Reads) && request.method() == Method::POST {
             return self.read_several(caller.role, request.into_body()).await;
+        }
+        if let Some(Resource::Writes(disk)) = resource
+            && request.method() == Method::POST
+            && caller.role == Role::Gateway
+        {
+            return self.write_several(disk, request.into_body()).await;
         }
         let meter = self.meters.begin(request.method(), resource);
         let answer = match resource {
@@ -204,31 +211,14 @@ impl RequestHandler {
     ) -> CallResponse {
         let length = match declared_length(&body, MAX_PUT_BYTES) {
             Ok(length) => length,
-            Err(ReadBodyError::NoLength) => {
-                return make_response(
-                    StatusCode::LENGTH_REQUIRED,
-                    "the request has no Content-Length",
-                );
-            }
-            Err(_) => {
-                return make_response(
-                    StatusCode::PAYLOAD_TOO_LARGE,
-                    "the body is longer than any shard",
-                );
-            }
+            Err(error) => return refuse_body(disk, &error),
         };
         let Some(reservation) = self.received.reserve(length, Some(disk)).await else {
             return self.refuse_busy(disk, body).await;
         };
         let (head, record) = match receive_record(body, length, self.bulk.pace()).await {
             Ok(buffer) => buffer,
-            Err(ReadBodyError::TooSlow) => {
-                return make_response(StatusCode::REQUEST_TIMEOUT, "the body comes too slowly");
-            }
-            Err(error) => {
-                tracing::debug!(%disk, %key, %error, "a shard was not received");
-                return make_response(StatusCode::BAD_REQUEST, "the body ended early");
-            }
+            Err(error) => return refuse_body(disk, &error),
         };
         meter.received(length);
         let (payload, buffer) = record.finish();
@@ -276,43 +266,6 @@ impl RequestHandler {
         };
         Ok(reservation.attach_to(framed?))
     }
-
-    /// Each read is counted as if it had come by itself.
-    async fn read_several(self: Arc<Self>, caller: Role, body: Incoming) -> CallResponse {
-        let body = timeout(
-            self.bulk.idle,
-            read_body(body, shard_reads::MAX_REQUEST_BYTES),
-        )
-        .await;
-        let reads = body
-            .ok()
-            .and_then(|body| codec::decode::<Vec<ReadShard>>(&body.ok()?).ok());
-        let is_short = |read: &ReadShard| read.blocks <= shard_reads::MAX_BLOCKS;
-        let reads = reads
-            .filter(|reads| reads.len() <= shard_reads::MAX_READS && reads.iter().all(is_short));
-        let Some(reads) = reads else {
-            return make_response(
-                StatusCode::BAD_REQUEST,
-                "the body is not a short list of short reads",
-            );
-        };
-        let answer = |(number, read): (u8, ReadShard)| {
-            let this = Arc::clone(&self);
-            async move {
-                let meter = this
-                    .meters
-                    .begin(&Method::GET, Some(Resource::Shard(read.disk, read.key)));
-                let result = this.read(caller, read).await;
-                match &result {
-                    Ok(framed) => meter.end_with(StatusCode::OK, framed.len() as u64),
-                    Err(error) => meter.end(&read_error(error)),
-                }
-                stream::iter(shard_reads::encode_answer((number, result)))
-            }
-        };
-        let answers: FuturesUnordered<_> = (0..).zip(reads).map(answer).collect();
-        stream_response(answers.flatten())
-    }
 }
 
 impl Service for RequestHandler {
@@ -354,9 +307,24 @@ async fn receive_record(
 fn is_for_gateways(method: &Method, resource: Resource) -> bool {
     match resource {
         Resource::Shard(..) => method == Method::PUT,
-        Resource::Scrub | Resource::ScrubOf(_) | Resource::Probe(_) => true,
+        Resource::Writes(_) | Resource::Scrub | Resource::ScrubOf(_) | Resource::Probe(_) => true,
         Resource::Description(..) | Resource::Reads | Resource::Disks => false,
     }
+}
+
+/// The answer to a write whose body was not received.
+fn refuse_body(disk: DiskId, error: &ReadBodyError) -> CallResponse {
+    tracing::debug!(%disk, %error, "a write was not received");
+    let (status, text) = match error {
+        ReadBodyError::NoLength => (
+            StatusCode::LENGTH_REQUIRED,
+            "the request has no Content-Length",
+        ),
+        ReadBodyError::TooLong(_) => (StatusCode::PAYLOAD_TOO_LARGE, "the body is too long"),
+        ReadBodyError::TooSlow => (StatusCode::REQUEST_TIMEOUT, "the body comes too slowly"),
+        _ => (StatusCode::BAD_REQUEST, "the body ended early"),
+    };
+    make_response(status, text)
 }
 
 fn put_error(error: &PutError) -> CallResponse {

@@ -49,7 +49,8 @@ impl CallKind {
 
     fn of(method: &Method, resource: Option<Resource>) -> Self {
         match (method, resource) {
-            (&Method::PUT, Some(Resource::Shard(..))) => Self::Put,
+            (&Method::PUT, Some(Resource::Shard(..)))
+            | (&Method::POST, Some(Resource::Writes(_))) => Self::Put,
             (&Method::GET, Some(Resource::Shard(..))) => Self::Read,
             (&Method::GET, Some(Resource::Description(..))) => Self::Describe,
             (&Method::GET, Some(Resource::Disks)) => Self::Report,

@@ -35,3 +35,4 @@ mod upkeep;
 mod watch;
 mod wire;
 mod world;
+mod write_batches;

@@ -4,7 +4,8 @@
 //! PUT /shards/DISK/GROUP/CHUNK/INDEX                  body: u32 length, big-endian ‖ Preamble ‖ the payload
 //! GET /shards/DISK/GROUP/CHUNK/INDEX?first=F&blocks=N framed blocks, as the disk holds them
 //! GET /shards/DISK/GROUP/CHUNK/INDEX/description      a ChunkDescription
-//! POST /reads                                         several short reads ([`super::shard_reads`])
+//! POST /reads                                         several short reads ([`super::shard_batches`])
+//! POST /writes/DISK                                   several short writes to this disk
 //! GET /disks                                          a list of DiskReport
 //! GET /scrub                                          a list of DiskScrubStatus
 //! POST /scrub                                         begins to scrub every disk that serves
@@ -44,6 +45,7 @@ pub const MAX_RESPONSE_BYTES: usize = 4 << 20;
 const LENGTH_PREFIX_BYTES: usize = 4;
 const SHARDS_PATH: &str = "/shards/";
 const READS_PATH: &str = "/reads";
+const WRITES_PATH: &str = "/writes/";
 const DISKS_PATH: &str = "/disks";
 const SCRUB_PATH: &str = "/scrub";
 const PROBE_PATH: &str = "/probe/";
@@ -58,6 +60,8 @@ pub enum Resource {
     Description(DiskId, ShardKey),
     /// Blocks of several shards.
     Reads,
+    /// Several shards that are written to a disk.
+    Writes(DiskId),
     /// The disks of the storage server.
     Disks,
     /// The scrub of all disks.
@@ -82,6 +86,7 @@ impl Resource {
             Self::Shard(disk, key) => shard(disk, key),
             Self::Description(disk, key) => format!("{}/{DESCRIPTION_SEGMENT}", shard(disk, key)),
             Self::Reads => READS_PATH.to_owned(),
+            Self::Writes(disk) => format!("{WRITES_PATH}{}", disk.get()),
             Self::Disks => DISKS_PATH.to_owned(),
             Self::Scrub => SCRUB_PATH.to_owned(),
             Self::ScrubOf(disk) => format!("{SCRUB_PATH}/{}", disk.get()),
@@ -95,6 +100,9 @@ impl Resource {
             READS_PATH => Self::Reads,
             DISKS_PATH => Self::Disks,
             SCRUB_PATH => Self::Scrub,
+            _ if path.starts_with(WRITES_PATH) => {
+                Self::Writes(DiskId::new(path[WRITES_PATH.len()..].parse().ok()?))
+            }
             _ if path.starts_with(PROBE_PATH) => {
                 Self::Probe(DiskId::new(path[PROBE_PATH.len()..].parse().ok()?))
             }
@@ -254,6 +262,7 @@ mod tests {
             shard,
             description,
             Resource::Reads,
+            Resource::Writes(disk),
             Resource::Disks,
             scrub,
             of_one,
@@ -270,6 +279,8 @@ mod tests {
             "/scrub/03",
             "/scrub/3/",
             "/scrubs",
+            "/writes/",
+            "/writes/03",
             "/shards/3/5/6",
             "/shards/3/5/6/256",
             "/shards/3/5/6/7/",

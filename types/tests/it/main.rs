@@ -36,9 +36,9 @@ use types::profile::DiskClass;
 use types::secret::DataKey;
 use types::shard::{ChunkDescription, ShardDigest};
 use types::wire::metadata::*;
-use types::wire::shard_http;
 use types::wire::shard_store::{self, DiskReport, DiskState, PutShard, ReadShard};
 use types::wire::upkeep_news::{UpkeepNews, WaitingTasks};
+use types::wire::{shard_batches, shard_http};
 use types::*;
 
 /// Checks that a value is encoded as in its golden file, and that the file is decoded as the same value.
@@ -464,6 +464,13 @@ fn messages_of_the_shard_service() {
     assert_eq!(
         shard_http::parse_put(disk, key, file.into()).unwrap(),
         request
+    );
+    let writes = [request.clone(), request.clone()];
+    let body = shard_batches::encode_writes(&writes).concat();
+    let file = check(env!("CARGO_MANIFEST_DIR"), "shard-writes.bin", &body);
+    assert_eq!(
+        shard_batches::parse_writes(disk, file.into()).unwrap(),
+        writes
     );
     golden("chunk-description", &request.chunk);
     let report = |state| DiskReport {

@@ -100,6 +100,8 @@ pub(crate) struct DiskHandle {
     open_disk: Arc<OpenDisk>,
     damage: Vec<Damage>,
     requests: Mutex<Option<mpsc::Sender<QueuedRequest>>>,
+    /// A permit for each write that came in a shared exchange, and waits for the writer.
+    shared_writes: Arc<Semaphore>,
     writer: Mutex<Option<JoinHandle<()>>>,
     reclaiming: ReclaimState,
     /// Checks that have started and may still run.
@@ -192,6 +194,7 @@ impl DiskHandle {
             open_disk,
             damage: opened.damage,
             requests: Mutex::new(requests),
+            shared_writes: Arc::new(Semaphore::new(MAX_QUEUED / 2)),
             writer: Mutex::new(writer),
             reclaiming: ReclaimState::default(),
             checks: tokio::sync::Mutex::default(),

@@ -9,7 +9,8 @@ use crate::volumes::index::RecordLocation;
 use crate::volumes::plan::{Batch, DeletedShards, RequestDecision, WriteRequest};
 use bytes::Bytes;
 use std::mem;
-use tokio::sync::{mpsc, oneshot};
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::Instant;
 use types::placement::Slot;
 use types::wire::shard_store::{DiskState, PutError, PutShard};
@@ -68,6 +69,14 @@ enum QueueError {
 }
 
 impl DiskHandle {
+    /// Waits until the queue has room for the writes of a shared exchange. They may take half of it. Otherwise a few
+    /// gateways with a burst would fill it, and be told that the disk is busy.
+    pub(crate) async fn room_for_writes(&self, count: usize) -> Option<OwnedSemaphorePermit> {
+        let count = u32::try_from(count).ok()?;
+        let room = Arc::clone(&self.shared_writes);
+        room.acquire_many_owned(count).await.ok()
+    }
+
     /// Stores a well-formed shard. `buffer` is the record's buffer, if the payload was received in one.
     pub(crate) async fn put(
         &self,
