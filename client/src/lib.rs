@@ -16,6 +16,7 @@
 //! | `cache/` | encrypted blocks that downloads share |
 //! | `session/` | the metadata service: the session, what is reserved in it, and the way to the leader |
 //! | `nodes/` | the storage servers: where each disk is, which group takes a chunk, how fast disks answer |
+//! | `batcher.rs` | lets short requests for one server share an exchange |
 //! | `fair/` | who is served next when memory, disks or links are short |
 //!
 //! A [`Client`] talks to two services, [`MetadataService`] and [`ShardStore`]. Each may be in this process or behind
@@ -34,6 +35,7 @@
 
 mod audit;
 mod background;
+mod batcher;
 mod bucket;
 mod budget;
 mod buffer_pool;

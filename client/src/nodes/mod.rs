@@ -5,7 +5,7 @@
 //!                              `--elsewhere-------> over the wire (remote.rs)
 //! ```
 //!
-//! Short reads and writes share exchanges on the wire (`shared_exchanges.rs`, `batcher.rs`).
+//! Short reads and writes share exchanges on the wire (`shared_exchanges.rs`).
 //!
 //! Beside it: the group table and the choice of groups (`placement.rs`, `group_choice.rs`), the requests that wait for
 //! each disk (`disk_queue.rs`), what this gateway noticed about disks (`disk_health.rs`, `disk_timing.rs`, `latency.rs`),
@@ -16,7 +16,6 @@
 //! names, as TLS proves; a removed server gets no calls; a server that does not answer in time counts as having no
 //! disks.
 
-mod batcher;
 pub(crate) mod disk_health;
 pub(crate) mod disk_queue;
 mod disk_timing;

@@ -1,60 +1,75 @@
 //! Which short reads and writes for one storage server share an exchange, and when it is sent.
 //!
-//! ```text
-//! read  --> lets the other ready tasks of its thread run --> with all reads for the server that have joined
-//! write --a turn is free--> by itself, at once
-//!   `--- waits for a turn, a full batch or 20 ms --> with the other writes of its user to its disk
-//! ```
-//!
-//! So the busier a gateway is, the more requests share. No read waits for a timer or an earlier exchange. A write waits only
-//! behind writes of its own user to its own disk. So neither a slow disk nor another user delays it here.
+//! A read lets the other ready tasks of its thread run, and then goes with all reads for the server that have joined. It
+//! waits neither for a timer nor for an earlier exchange. Writes have a [lane](crate::batcher) for each disk, so a slow
+//! disk delays no write to another one.
 
-use super::batcher::{BatchRoute, Batched, Batcher};
-use crate::fair::share::Share;
+use crate::batcher::{Batcher, Lanes, LastRefusal, Waiting};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use futures::TryFutureExt;
 use rpc::bulk::{BulkRequest, ConnectionPool};
-use rpc::{CallError, Method};
-use std::collections::HashMap;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
-use types::wire::shard_batches::{MAX_PAYLOAD_BYTES, MAX_READ_BLOCKS, encode_writes};
+use rpc::{CallError, Method, StatusCode};
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::task::yield_now;
+use types::wire::shard_batches::{
+    AnswerDecoder, MAX_PAYLOAD_BYTES, MAX_READ_BLOCKS, MAX_REQUESTS, encode_writes,
+};
 use types::wire::shard_http::Resource;
 use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, codec};
 
-/// Exchanges of a lane that need not be full: one that the disk syncs, and one that waits there for the next sync.
-const TURNS: usize = 2;
-/// How long a write waits for a turn. The exchanges before it may be on a long path, or on broken connections.
-const LONGEST_WAIT: Duration = Duration::from_millis(20);
+/// One exchange that the disk syncs, and one that waits there for the next sync.
+const WRITE_TURNS: usize = 2;
 
-pub(super) struct SharedReads(Batcher<ReadShard>);
+pub(super) struct SharedReads {
+    route: Arc<BatchRoute>,
+    batcher: Batcher<ReadShard, Result<Bytes, ReadError>>,
+}
 
 pub(super) struct SharedWrites {
     route: Arc<BatchRoute>,
-    /// By disk and user. A lane lives as long as it has writes.
-    lanes: Mutex<HashMap<(DiskId, u64), Weak<WriteLane>>>,
+    lanes: Lanes<DiskId, PutShard, Result<Bytes, PutError>>,
 }
 
-/// The short writes of one user to one disk.
-struct WriteLane {
-    turns: Arc<Semaphore>,
-    batcher: Batcher<PutShard>,
+/// The way to one server for one type of batches.
+struct BatchRoute {
+    pool: Arc<ConnectionPool>,
+    refusal: LastRefusal,
 }
+
+/// A request that can share an exchange with others of its type.
+trait Batched: Sized + Send + Sync + 'static {
+    type Error: DeserializeOwned + Clone + Send + 'static;
+    /// Fewer requests are sent by themselves.
+    const FEWEST: usize;
+
+    fn encode(requests: &[Self]) -> BulkRequest;
+
+    /// The result if the exchange fails before this request is answered. `None`: the request is sent by itself.
+    fn error_after(&self, failure: &CallError) -> Option<Self::Error>;
+}
+
+type Outcome<R> = Result<Bytes, <R as Batched>::Error>;
+type Reply<R> = oneshot::Sender<Outcome<R>>;
 
 impl SharedReads {
     pub(super) fn new(pool: Arc<ConnectionPool>) -> Self {
-        Self(Batcher::new(BatchRoute::new(pool)))
+        Self {
+            route: BatchRoute::new(pool),
+            batcher: Batcher::new(MAX_REQUESTS),
+        }
     }
 
     /// `None` if the read has to be sent by itself.
     pub(super) async fn read(&self, read: ReadShard) -> Option<Result<Bytes, ReadError>> {
-        if read.blocks > MAX_READ_BLOCKS {
+        if read.blocks > MAX_READ_BLOCKS || self.route.refusal.is_recent() {
             return None;
         }
-        self.0.send(read, tokio::task::yield_now()).await
+        let route = Arc::clone(&self.route);
+        let together = move |waiting| exchange::<ReadShard>(route, waiting);
+        self.batcher.send(read, yield_now(), together).await
     }
 }
 
@@ -62,7 +77,7 @@ impl SharedWrites {
     pub(super) fn new(pool: Arc<ConnectionPool>) -> Self {
         Self {
             route: BatchRoute::new(pool),
-            lanes: Mutex::default(),
+            lanes: Lanes::new(WRITE_TURNS, MAX_REQUESTS),
         }
     }
 
@@ -72,41 +87,23 @@ impl SharedWrites {
         put: PutShard,
         by_itself: impl FnOnce(PutShard) -> F,
     ) -> Result<(), PutError> {
-        let is_short = put.payload.len() <= MAX_PAYLOAD_BYTES;
-        let lane = is_short.then(|| self.lane(put.disk));
-        let turn = lane.as_ref().and_then(|lane| lane.turns.try_acquire().ok());
-        if let Some(lane) = &lane
-            && turn.is_none()
-        {
-            let turns = Arc::clone(&lane.turns);
-            let departure = async move { timeout(LONGEST_WAIT, turns.acquire_owned()).await };
-            if let Some(result) = lane.batcher.send(put.clone(), departure).await {
-                return result.map(drop);
-            }
+        if put.payload.len() > MAX_PAYLOAD_BYTES || self.route.refusal.is_recent() {
+            return by_itself(put).await;
         }
-        let result = by_itself(put).await;
-        drop(turn);
-        result
+        let (disk, route) = (put.disk, Arc::clone(&self.route));
+        let together = move |waiting| exchange::<PutShard>(route, waiting);
+        let by_itself = move |put: PutShard| by_itself(put).map_ok(|()| Bytes::new());
+        let stored = self.lanes.send(disk, put, together, by_itself);
+        stored.await.map(drop)
     }
+}
 
-    fn lane(&self, disk: DiskId) -> Arc<WriteLane> {
-        let key = (disk, Share::current().user);
-        let mut lanes = self.lanes.lock();
-        if let Some(lane) = lanes.get(&key).and_then(Weak::upgrade) {
-            return lane;
-        }
-        // Lanes that have ended are removed before the map would grow, so that a write does not scan it each time.
-        if lanes.len() == lanes.capacity() {
-            lanes.retain(|_, lane| lane.strong_count() > 0);
-            let live = lanes.len();
-            lanes.reserve(live);
-        }
-        let lane = Arc::new(WriteLane {
-            turns: Arc::new(Semaphore::new(TURNS)),
-            batcher: Batcher::new(Arc::clone(&self.route)),
-        });
-        lanes.insert(key, Arc::downgrade(&lane));
-        lane
+impl BatchRoute {
+    fn new(pool: Arc<ConnectionPool>) -> Arc<Self> {
+        Arc::new(Self {
+            pool,
+            refusal: LastRefusal::default(),
+        })
     }
 }
 
@@ -147,5 +144,56 @@ impl Batched for PutShard {
     fn error_after(&self, failure: &CallError) -> Option<PutError> {
         let away = PutError::DiskUnavailable { disk: self.disk };
         matches!(failure, CallError::NotSent { .. }).then_some(away)
+    }
+}
+
+async fn exchange<R: Batched>(route: Arc<BatchRoute>, waiting: Waiting<R, Outcome<R>>) {
+    if waiting.len() < R::FEWEST {
+        return;
+    }
+    let (requests, replies): (Vec<R>, Vec<Reply<R>>) = waiting.into_iter().unzip();
+    let mut replies: Vec<Option<Reply<R>>> = replies.into_iter().map(Some).collect();
+    let request = R::encode(&requests);
+    let (mut decoder, mut left, mut last) = (AnswerDecoder::default(), requests.len(), None);
+    let take = |mut piece: &[u8]| {
+        while let Some((number, result)) = decoder
+            .next::<R::Error>(&mut piece)
+            .map_err(|error| error.to_string())?
+        {
+            let reply = replies.get_mut(usize::from(number)).and_then(Option::take);
+            let reply = reply.ok_or("an answer belongs to no request")?;
+            left -= 1;
+            match left {
+                // Its caller would end this task before the end of the body, and so close the connection.
+                0 => last = Some((reply, result)),
+                _ => drop(reply.send(result)),
+            }
+        }
+        Ok(())
+    };
+    let ended = route.pool.call_in_pieces(&request, take).await;
+    if let Some((reply, result)) = last {
+        drop(reply.send(result));
+    }
+    let refusal = match &ended {
+        Ok((StatusCode::OK, _)) => return,
+        Ok((StatusCode::NOT_FOUND, _)) => {
+            route.refusal.note();
+            return;
+        }
+        Ok((_, body)) => codec::decode::<R::Error>(body).ok(),
+        Err(error) => {
+            tracing::debug!(%error, "a storage server did not answer");
+            None
+        }
+    };
+    for (request, reply) in requests.iter().zip(replies) {
+        let error = match &ended {
+            Ok(_) => refusal.clone(),
+            Err(failure) => request.error_after(failure),
+        };
+        if let (Some(reply), Some(error)) = (reply, error) {
+            drop(reply.send(Err(error)));
+        }
     }
 }

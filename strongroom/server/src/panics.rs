@@ -118,7 +118,7 @@ mod tests {
     /// The files that start tasks or threads which are not essential, and how many.
     const NOT_ESSENTIAL: &[(&str, usize)] = &[
         // For one request or connection, or for a few that wait together.
-        ("client/src/nodes/batcher.rs", 1),
+        ("client/src/batcher.rs", 1),
         ("client/src/read/download.rs", 3),
         ("client/src/read/extent_window.rs", 1),
         ("client/src/read/fetched.rs", 1),
