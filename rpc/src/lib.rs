@@ -43,8 +43,8 @@ pub use connection::side_protocols::Relay;
 pub use connection::socket::{Segments, SocketOptions};
 pub use connection::throughput::{MinThroughput, StallGuard, WaitingSince};
 pub use service::{
-    CallResponse, ChannelBinding, PROOF_HEADER, Request, Service, collect_body, make_response,
-    stream_response,
+    CallResponse, ChannelBinding, PROOF_HEADER, Request, Service, collect_body, collect_response,
+    make_response, stream_response,
 };
 
 pub use hyper::body::Incoming;

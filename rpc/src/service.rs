@@ -49,6 +49,16 @@ pub trait Service: Send + Sync + 'static {
     ) -> BoxFuture<'static, CallResponse>;
 }
 
+/// The status and the whole body of an answer that was made in this process.
+pub async fn collect_response(answer: CallResponse) -> (StatusCode, Bytes) {
+    let (head, body) = answer.into_parts();
+    let body = body
+        .collect()
+        .await
+        .expect("an answer in memory cannot break off");
+    (head.status, body.to_bytes())
+}
+
 /// The whole body of a request. `None` if it is longer than `limit`, or breaks off.
 pub async fn collect_body(body: Incoming, limit: usize) -> Option<Bytes> {
     let body = Limited::new(body, limit).collect().await;

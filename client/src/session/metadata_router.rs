@@ -14,11 +14,14 @@
 //! While the leader is busy, reads of objects are spread over all servers (`read_spread.rs`). If the chosen one fails or is
 //! overdue, the leader is asked as well, and the first answer counts.
 //!
+//! Commits of objects that are made at the same time share calls (`commit_batcher.rs`).
+//!
 //! A leader that is frozen or cut off neither answers nor closes the connection. The other servers then elect a new
 //! one, and that ends the attempt, so that no call waits for a timeout of its own. What always holds: an answer comes
 //! from a leader, or from rows that are as recent; after [`CALL_TIMEOUT`] and any overtime the answer is `Unavailable`.
 
 use crate::retry::{AttemptError, RetryPolicy, retry_with_overtime};
+use crate::session::commit_batcher::CommitBatcher;
 use crate::session::read_spread::KeyHash;
 use crate::session::server_directory::{ChosenReplica, ServerDirectory};
 use bytes::Bytes;
@@ -57,6 +60,7 @@ type Attempt = Result<Result<Vec<u8>, MetadataError>, AttemptError>;
 pub struct MetadataRouter {
     servers: Arc<ServerDirectory>,
     local: OnceLock<Box<dyn LocalMetadata>>,
+    commits: CommitBatcher,
     overtime: Duration,
 }
 
@@ -86,6 +90,7 @@ impl MetadataRouter {
         Ok(Self {
             servers,
             local,
+            commits: CommitBatcher::new(),
             overtime: Duration::ZERO,
         })
     }
@@ -189,6 +194,11 @@ impl MetadataRouter {
         let answered = async {
             match local.and_then(|(local, server)| local.call(server, call)) {
                 Some(answer) => Ok(answer.await),
+                // Boxed, so that other calls do not carry its size.
+                None if self.commits.takes(call) => {
+                    let body = Bytes::copy_from_slice(&call.body);
+                    Box::pin(self.commits.commit(&channel, body)).await
+                }
                 None => {
                     let body = rpc::full_body(call.body.clone());
                     channel.call(call.path, body).await

@@ -3,6 +3,7 @@
 //! A request number is used for one request only. Leases and issued blobs end with their session.
 
 pub(crate) mod bucket_lookups;
+mod commit_batcher;
 pub(crate) mod gateway_session;
 mod issued_blobs;
 mod leader_errors;

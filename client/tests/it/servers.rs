@@ -10,15 +10,20 @@ use rpc::{
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{SocketAddr, TcpListener};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use types::wire::calls::{Call, ClusterView, LEADER_PATH, RetrySafety, Transport};
+use types::wire::commit_batches::{COMMITS_PATH, CommitAnswer, CommitAnswers, CommitBatch};
 use types::wire::metadata::MetadataError;
+use types::wire::metadata_calls::commit_object;
 use types::{ClusterId, HostAddress, NodeId, codec};
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 /// The path of the calls that the tests make. The router itself makes others.
 const ANY_CALL: &str = "/any";
+/// This server knows no batches of commits.
+const EARLIER_BUILD: u64 = 77;
 /// A call that takes longer than a router waits without overtime.
 const SLOW_CALL: &str = "/slow";
 
@@ -30,6 +35,8 @@ struct Fake {
     slow: Duration,
     /// The next calls to [`ANY_CALL`] get these errors instead.
     errors: Mutex<VecDeque<MetadataError>>,
+    /// How many batches of commits it has got. It answers each commit with its body.
+    batches: AtomicUsize,
 }
 
 impl Service for Fake {
@@ -39,7 +46,8 @@ impl Service for Fake {
         request: Request,
     ) -> BoxFuture<'static, CallResponse> {
         async move {
-            let encoded = match request.uri().path() {
+            let (head, body) = request.into_parts();
+            let encoded = match head.uri.path() {
                 LEADER_PATH => {
                     tokio::time::sleep(self.slow).await;
                     codec::encode(&*self.told.lock().unwrap())
@@ -47,6 +55,17 @@ impl Service for Fake {
                 ANY_CALL => {
                     let error = self.errors.lock().unwrap().pop_front();
                     codec::encode(&error.map_or(Ok(self.id), Err))
+                }
+                commit_object::PATH => rpc::collect_body(body, 1 << 20).await.unwrap().to_vec(),
+                COMMITS_PATH => {
+                    self.batches.fetch_add(1, SeqCst);
+                    let body = rpc::collect_body(body, 1 << 20).await.unwrap();
+                    if self.id == EARLIER_BUILD {
+                        return make_response(StatusCode::NOT_FOUND, "there is no such call");
+                    }
+                    let CommitBatch { commits } = codec::decode(&body).unwrap();
+                    let answer = |body| CommitAnswer { status: 200, body };
+                    codec::encode::<CommitAnswers>(&Ok(commits.into_iter().map(answer).collect()))
                 }
                 SLOW_CALL => {
                     tokio::time::sleep(Duration::from_secs(14)).await;
@@ -66,6 +85,7 @@ async fn start(authority: &Authority, id: u64, slow: u64) -> (Arc<Fake>, Listene
         told: Mutex::default(),
         slow: Duration::from_millis(slow),
         errors: Mutex::default(),
+        batches: AtomicUsize::new(0),
     });
     let identity = Identity::server(CLUSTER, Role::Metadata, NodeId::new(id));
     let own = authority.credentials(&identity, &[]).unwrap();
@@ -128,6 +148,33 @@ async fn answered(servers: &MetadataRouter) -> u64 {
     let answer = servers.send(call()).await.unwrap();
     let answer: Result<u64, MetadataError> = codec::decode(&answer).unwrap();
     answer.unwrap()
+}
+
+/// Commits that are made together share a call, and each gets its own answer. A server of an earlier build gets them one
+/// by one, after one try.
+#[tokio::test]
+async fn commits_share_calls_where_the_server_knows_that() {
+    for (id, batches) in [(1, 3), (EARLIER_BUILD, 1)] {
+        let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
+        let (fake, listener) = start(&authority, id, 10).await;
+        let place = (id, listener.address());
+        *fake.told.lock().unwrap() = told(5, id, 40, &[place]);
+        let servers = gateway(&authority, place, &[]);
+        assert_eq!(answered(&servers).await, id);
+        for count in [1, 20, 20, 20] {
+            let commit = |number: u8| {
+                servers.send(Call {
+                    path: commit_object::PATH,
+                    body: vec![number],
+                    repeat: RetrySafety::Idempotent,
+                })
+            };
+            let answers = futures::future::join_all((0..count).map(commit)).await;
+            let expected: Vec<_> = (0..count).map(|number| Ok(vec![number])).collect();
+            assert_eq!(answers, expected);
+        }
+        assert_eq!(fake.batches.load(SeqCst), batches);
+    }
 }
 
 /// All configured servers may have been replaced. A remembered server then reports the present ones.

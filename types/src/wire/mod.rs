@@ -10,6 +10,7 @@ pub mod approvals;
 pub mod calls;
 pub mod certificates;
 pub mod checkup;
+pub mod commit_batches;
 pub mod copies;
 pub mod destruction;
 pub mod disk_copy;

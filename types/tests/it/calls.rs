@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use std::sync::Mutex;
 use types::wire::accounts::*;
 use types::wire::calls::*;
+use types::wire::commit_batches::{CommitAnswer, CommitAnswers, CommitBatch};
 use types::wire::find_call;
 use types::wire::metadata::*;
 use types::*;
@@ -159,4 +160,15 @@ fn rubbish_is_no_call() {
         let answered = account_calls::answer(&Echo, "add_user", body);
         assert!(answered.expect("there is such a call").is_err(), "{body:?}");
     }
+}
+
+#[test]
+fn batches_of_commits_stay_the_same() {
+    let commits = vec!["one".into(), "another".into()];
+    golden("commit-batch", &CommitBatch { commits });
+    let answers: CommitAnswers = Ok(vec![CommitAnswer {
+        status: 421,
+        body: "who leads".into(),
+    }]);
+    golden("commit-batch-answers", &answers);
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! /raft/…                                from other metadata servers
 //! /metadata/…, /accounts/…, /usages/…    limited to a gateway's label (`label_scoped.rs`)
+//! /metadata/commit_objects               several commits, each of which is routed as a call of its own
 //! /upkeep/…                              limited to a storage server's disks (`node_scoped.rs`)
 //! /members/…                             from operators, monitors and auditors
 //! /members/trails/…                      answered by every server for its own audit trail
@@ -28,7 +29,7 @@ use crate::registrar::{CallerEnrolment, CallingOperator, Registrar};
 use crate::server::MetadataServer;
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use metadata_audit::PendingRecord;
 use metadata_core::peer_calls::{
     BACKUPS_PATH, ERASED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
@@ -45,6 +46,9 @@ use types::wire::calls::{
     CERTIFICATES_PATH, ClusterView, LEADER_PATH, Leadership, RetrySafety, response_error,
 };
 use types::wire::certificates::CertificateRole;
+use types::wire::commit_batches::{
+    COMMITS_PATH, CommitAnswer, CommitAnswers, CommitBatch, MAX_COMMITS,
+};
 use types::wire::metadata::MetadataError;
 use types::wire::service::CallSpec;
 use types::wire::trouble::Padded;
@@ -144,10 +148,38 @@ impl RequestRouter {
                 "the call is too long, or broke off",
             );
         };
+        if path == COMMITS_PATH {
+            return self.answer_commits(&holder, &body).await;
+        }
         self.dispatch(&holder, path, call, &body).await
     }
 
-    /// Answers a gateway or a storage server in this process, as if it had called over the network.
+    /// The commits are proposed at the same moment, so they share entries of the log.
+    async fn answer_commits(&self, holder: &Arc<PeerCertificate>, body: &[u8]) -> CallResponse {
+        let batch = codec::decode::<CommitBatch>(body).ok();
+        let Some(batch) = batch.filter(|batch| batch.commits.len() <= MAX_COMMITS) else {
+            let text = "the body is not a short list of commits";
+            return make_response(StatusCode::BAD_REQUEST, text);
+        };
+        let mut answers = Vec::with_capacity(batch.commits.len());
+        for commit in &batch.commits {
+            answers.push(Box::pin(self.answer_commit(holder, commit)));
+        }
+        let answers: CommitAnswers = Ok(join_all(answers).await);
+        make_response(StatusCode::OK, codec::encode(&answers))
+    }
+
+    async fn answer_commit(&self, holder: &Arc<PeerCertificate>, body: &[u8]) -> CommitAnswer {
+        let path = metadata_calls::commit_object::PATH;
+        let answer = self.answer_local(holder, path, body).await;
+        let (status, body) = rpc::collect_response(answer).await;
+        CommitAnswer {
+            status: status.as_u16(),
+            body,
+        }
+    }
+
+    /// Answers a call from this process or from a batch, as if it had come over the network by itself.
     pub(super) async fn answer_local(
         &self,
         holder: &Arc<PeerCertificate>,

@@ -17,9 +17,12 @@ use types::cluster_settings::{Setting, SettingValue};
 use types::wire::all_calls;
 use types::wire::calls::{CERTIFICATES_PATH, VersionedAllowlist};
 use types::wire::certificates::CertificateRole;
+use types::wire::commit_batches::{COMMITS_PATH, CommitAnswers, CommitBatch};
 use types::wire::destruction::DestructionTarget;
 use types::wire::labels::Relabel;
-use types::wire::metadata::{Bucket, LookupRange, MetadataError, Tags, WallTime, WriteCondition};
+use types::wire::metadata::{
+    Bucket, EtagMatch, LookupRange, MetadataError, Tags, WallTime, WriteCondition,
+};
 use types::wire::origin::RequestOrigin;
 use types::wire::trail::{
     AuditFilter, AuditRow, BucketReport, HANDOVER_UNDER_WAY, RefusedRequest, TrailPage, TrailQuery,
@@ -432,6 +435,55 @@ fn outdated_requests_are_not_recorded() {
     });
     let rows = report(&world, "corpus", Some("key"), None);
     assert_eq!(rows.len(), 2, "{rows:?}");
+}
+
+/// Commits that share calls each have their own outcome and their own record. Method: of many uploads that end at once,
+/// every third one has a condition that fails.
+#[test]
+fn commits_that_share_calls_stay_apart() {
+    let world = audited();
+    let (_, client) = gateway(&world, 8, None);
+    let keys: Vec<String> = (10..40).map(|number| format!("key{number}")).collect();
+    let stored = world.outside.block_on(async {
+        let corpus = bucket(&client, "corpus", 0).await;
+        let mut commits = Vec::new();
+        for (at, key) in keys.iter().enumerate() {
+            let key: ObjectKey = key.clone().try_into().unwrap();
+            let upload = client.put(&corpus, key, None).await.unwrap();
+            let condition = WriteCondition {
+                matches: at.is_multiple_of(3).then_some(EtagMatch::Any),
+                ..WriteCondition::default()
+            };
+            commits.push(upload.finish(Attributes::default(), Tags::default(), condition));
+        }
+        futures::future::join_all(commits).await
+    });
+    for (at, (key, stored)) in keys.iter().zip(stored).enumerate() {
+        assert_eq!(stored.is_err(), at.is_multiple_of(3), "{key}: {stored:?}");
+        // The record of an outcome may still be on its way, but that of the commit is not.
+        let rows = report(&world, "corpus", Some(key.as_str()), None);
+        assert!(rows.iter().any(|row| row.call == "commit_object"), "{key}");
+    }
+}
+
+/// A batch is for those who may commit, has a limit, and each of its commits is refused as a call of its own would be.
+#[test]
+fn batches_of_commits_are_checked() {
+    let world = World::start(&real_disks(), |_| {});
+    let leader = world.leader();
+    let send = |role, server: usize, count| {
+        let commits = vec![Bytes::from_static(b"no commit"); count];
+        let body = codec::encode(&CommitBatch { commits });
+        call_with(&world, role, IDS[server], COMMITS_PATH, body)
+    };
+    assert_eq!(send(Role::Storage, leader, 1).0, 403);
+    assert_eq!(send(Role::Gateway, leader, 33).0, 400);
+    for (server, expected) in [(leader, 400), ((leader + 1) % IDS.len(), 421)] {
+        let (_, answers) = send(Role::Gateway, server, 32);
+        let answers = codec::decode::<CommitAnswers>(&answers).unwrap().unwrap();
+        let statuses: Vec<u16> = answers.iter().map(|answer| answer.status).collect();
+        assert_eq!(statuses, [expected; 32]);
+    }
 }
 
 /// An auditor reads trails, and what is needed to verify them. Gateways of earlier builds never hear of auditors.
