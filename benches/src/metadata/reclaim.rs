@@ -10,7 +10,9 @@ use anyhow::Result;
 use bench_report::Report;
 use futures::future::try_join_all;
 use metadata::ServerConfig;
-use metadata::tables::{CONDEMNED_BLOBS, DEAD_BLOBS, DISKS, SHARD_DELETIONS, SPENT_RUNS};
+use metadata::tables::{
+    CONDEMNED_BLOBS, DEAD_BLOBS, DELETION_QUEUES, DISKS, SHARD_DELETIONS, SPENT_RUNS,
+};
 use std::time::{Duration, Instant};
 use strongroom_benches::run::runtime;
 use types::DiskId;
@@ -74,6 +76,7 @@ async fn work_off(running: &Running, disk: DiskId) -> Result<()> {
 async fn is_reclaimed(running: &Running) -> Result<bool> {
     let is_empty = running.node.linearizable(|rows| {
         DEAD_BLOBS.scan(rows, &[]).next().is_none()
+            && DELETION_QUEUES.scan(rows, &[]).next().is_none()
             && SHARD_DELETIONS.scan(rows, &[]).next().is_none()
             && SPENT_RUNS.scan(rows, &[]).next().is_none()
             && CONDEMNED_BLOBS.scan(rows, &[]).next().is_none()

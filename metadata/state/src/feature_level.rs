@@ -58,6 +58,7 @@
 //!         mirrors do not go back unasked, and keep all replaced objects for their time; replication may leave objects out
 //!         the metadata may have a copy on the data disks; a destruction names the disks that it could not clear of it
 //!         operators may give up objects whose data is lost
+//!         condemned runs wait for their disks in one queue for each group
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -206,6 +207,8 @@ pub const INTERRUPTIONS: u32 = 9;
 pub const DISK_COPY: u32 = 9;
 /// Operators may give up objects whose data is lost.
 pub const GIVING_UP: u32 = 9;
+/// Condemned runs wait for their disks in one queue for each group.
+pub const QUEUED_DELETIONS: u32 = 9;
 
 /// The level of the cluster half.
 ///

@@ -221,7 +221,7 @@ service! {
         /// older builds do not know the call.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_slot_sizes(disks))]
         fn note_slot_sizes(disks: Vec<SlotSizes>) -> u64;
-        /// The delete tasks of a disk after `after`, in order. At most [`MAX_TASKS`].
+        /// The delete tasks of a disk that follow the task `after`, group by group. At most [`MAX_TASKS`].
         #[call(ReadOnly, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
         fn deletes(disk: DiskId, after: Option<RunSlot>) -> Vec<DeleteTask>;
         /// Reports that these shards were removed durably. A report may be repeated.

@@ -5,7 +5,9 @@ use metadata_raft::time::millis;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{RowCount, Store, StoreError};
-use metadata_state::tables::{BLOBS, DEAD_BLOBS, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey};
+use metadata_state::tables::{
+    BLOBS, DEAD_BLOBS, DELETION_QUEUES, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -129,6 +131,7 @@ pub(super) fn slot_bit(slot: Slot) -> SlotSet {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TallyStage {
     Repairs,
+    Queues,
     Deletes,
     Waiting,
     Groups,
@@ -186,11 +189,12 @@ impl TallyBuilder {
         placement: &PlacementIndex,
     ) -> Result<Self, StoreError> {
         let (rows, next) = match self.stage {
-            TallyStage::Repairs => (self.repairs(store)?, TallyStage::Deletes),
+            TallyStage::Repairs => (self.repairs(store)?, TallyStage::Queues),
+            TallyStage::Queues => (self.queues(store)?, TallyStage::Deletes),
             TallyStage::Deletes => match store.count_rows(SHARD_DELETIONS.prefix())? {
                 None => return Ok(self),
                 Some(count) => {
-                    self.tally.deletes = count.rows;
+                    self.tally.deletes += count.rows;
                     (0, TallyStage::Waiting)
                 }
             },
@@ -251,6 +255,18 @@ impl TallyBuilder {
         }
         if counted < PAGE_ROWS {
             self.end_run(store)?;
+        }
+        Ok(counted)
+    }
+
+    fn queues(&mut self, store: &Store) -> Result<usize, StoreError> {
+        let mut counted = 0;
+        let rows = DELETION_QUEUES.range(store, &self.from, &END);
+        for row in rows.take(PAGE_ROWS) {
+            let (key, queue) = row?;
+            self.tally.deletes += queue.pending();
+            self.go_on_behind(key);
+            counted += 1;
         }
         Ok(counted)
     }

@@ -3,8 +3,9 @@
 use super::Fleet;
 use super::placement_index::PlacementIndex;
 use metadata_state::queries::removals::removals_are_held;
+use metadata_state::queries::shard_deletions::is_any_pending;
 use metadata_state::store::Store;
-use metadata_state::tables::{REPAIRS, SHARD_DELETIONS};
+use metadata_state::tables::REPAIRS;
 use types::placement::{GroupTable, TableUpdate};
 use types::wire::metadata::MetadataError;
 use types::wire::upkeep_news::{UpkeepNews, WaitingTasks};
@@ -28,9 +29,8 @@ impl Fleet {
 
     pub(crate) async fn news(&self, known: u64) -> Result<UpkeepNews, MetadataError> {
         let waiting = |store: &Store, _: &PlacementIndex| {
-            let delete = SHARD_DELETIONS.scan(store, &[]).next().transpose()?;
             Ok(WaitingTasks {
-                deletes: delete.is_some() && !removals_are_held(store)?,
+                deletes: is_any_pending(store)? && !removals_are_held(store)?,
                 repairs: REPAIRS.scan(store, &[]).next().transpose()?.is_some(),
             })
         };

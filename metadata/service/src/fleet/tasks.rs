@@ -10,8 +10,11 @@ use super::repair_tally::END;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::queries::recoding::is_kept_whole;
 use metadata_state::queries::removals::removals_are_held;
+use metadata_state::queries::shard_deletions::{new_reports, pending_runs};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BLOBS, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey};
+use metadata_state::tables::{
+    BLOBS, DELETION_QUEUES, GROUP_RUNS, REPAIRS, SHARD_DELETIONS, TableKey,
+};
 use std::collections::BTreeSet;
 use types::id::{ChunkId, DiskId, GroupId};
 use types::placement::{Group, GroupTable, Slot};
@@ -34,17 +37,24 @@ impl Fleet {
             if removals_are_held(store)? {
                 return Ok(tasks);
             }
-            let mut listed = ListedGroups::new(|from: GroupId| {
+            let mut separate = ListedGroups::new(|from: GroupId| {
                 let row = SHARD_DELETIONS
                     .entries_between(store, &from.bytes(), &END)
                     .next();
                 Ok(row.transpose()?.map(|((group, _, _), _)| group))
             });
+            let mut queued = ListedGroups::new(|from: GroupId| {
+                let row = DELETION_QUEUES
+                    .entries_between(store, &from.bytes(), &END)
+                    .next();
+                Ok(row.transpose()?.map(|(group, _)| group))
+            });
             for (group, slot) in from_group(placement.slots_of(disk), after) {
                 if tasks.len() == MAX_TASKS as usize {
                     break;
                 }
-                if !listed.has_rows(group)? {
+                let has_separate = separate.has_rows(group)?;
+                if !has_separate && !queued.has_rows(group)? {
                     continue;
                 }
                 let Group { epoch, moving, .. } = placement.groups[&group];
@@ -52,20 +62,16 @@ impl Fleet {
                 if moving.is_some_and(|moving| moving.slot == slot) {
                     continue;
                 }
-                let from = (group, slot, first_behind(group, after)).bytes();
-                let to = (group, slot, ChunkId::new(u64::MAX)).bytes();
+                let after = after.filter(|at| at.group == group);
+                let after = after.map(|at| at.first_chunk);
                 let most = MAX_TASKS as usize - tasks.len();
-                for row in SHARD_DELETIONS
-                    .entries_between(store, &from, &to)
-                    .take(most)
-                {
-                    let ((_, _, first_chunk), row) = row?;
+                let runs = pending_runs(store, (group, slot), after, has_separate, most)?;
+                for (first_chunk, chunks) in runs {
                     let at = RunSlot {
                         group,
                         first_chunk,
                         slot,
                     };
-                    let chunks = row.chunks;
                     tasks.push(DeleteTask { at, chunks, epoch });
                 }
             }
@@ -82,15 +88,9 @@ impl Fleet {
         bounded(done.len())?;
         let slots = self
             .read_placed(move |store, placement| {
-                let mut pending = BTreeSet::new();
-                for at in done {
-                    if placement.holds(disk, at.group, at.slot)
-                        && SHARD_DELETIONS.contains(store, &(at.group, at.slot, at.first_chunk))?
-                    {
-                        pending.insert(at);
-                    }
-                }
-                Ok(Vec::from_iter(pending))
+                let is_own = |at: &RunSlot| placement.holds(disk, at.group, at.slot);
+                let own: Vec<RunSlot> = done.into_iter().filter(is_own).collect();
+                new_reports(store, &own)
             })
             .await?;
         self.propose_some(slots, |slots| NamespaceCommand::Deleted { slots })

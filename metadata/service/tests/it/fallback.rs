@@ -1,9 +1,10 @@
 //! Chunks with a fallback profile, for which no group of their blob's profile had room.
 
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, World, profile, run_of};
+use crate::reclaim::pending_deletions;
 use std::collections::BTreeSet;
 use strongroom_metadata::command::{GroupSummary, NamespaceCommand, RaiseLevel};
-use strongroom_metadata::tables::{BLOBS, BlobRowLocation, REPAIRS, SHARD_DELETIONS};
+use strongroom_metadata::tables::{BLOBS, BlobRowLocation, REPAIRS};
 use strongroom_metadata::{
     Command, Keyring, MetadataServer, Refusal, Reply, ServerConfig, feature_level,
 };
@@ -70,10 +71,7 @@ fn a_run_may_be_coded_otherwise_than_its_blob() {
         let condemn = NamespaceCommand::Condemn { died_before_ms };
         assert_eq!(world.machine.namespace(condemn), Reply::Done);
         let store = &world.machine.store;
-        assert_eq!(
-            SHARD_DELETIONS.scan(store, &[]).count(),
-            fallback().total_shards()
-        );
+        assert_eq!(pending_deletions(store).len(), fallback().total_shards());
         assert_eq!(REPAIRS.scan(store, &[]).count(), 0);
     }
 }

@@ -975,6 +975,7 @@ fn rows_are_readable_for_ever() {
         first: chunk,
         blob,
         condemned: false,
+        queued_as: None,
     };
     g.check_row("group run", &GROUP_RUNS, &(group_id, chunk.plus(1)), &row);
     let row = GroupEpochRow {

@@ -2,6 +2,7 @@
 
 use crate::destruction::ask_for;
 use crate::fixture::{MemoryLog, Outage, OverMemoryLog, World, key, profile};
+use crate::reclaim::pending_deletions;
 use crate::uploads::{check, rows};
 use bytes::Bytes;
 use metadata_state::queries::past_states::{MAX_NAMED_STATES, kept_states, unneeded_versions};
@@ -12,7 +13,7 @@ use strongroom_metadata::command::{Command, IncomingTransfer, NamespaceCommand, 
 use strongroom_metadata::object_lookup::locate;
 use strongroom_metadata::reply::TransferRefusal;
 use strongroom_metadata::tables::{
-    DATASETS, INHERITED, KEPT_HEADS, MIRRORS, MirrorWorkRow, PAST_STATES, SHARD_DELETIONS, SITES,
+    DATASETS, INHERITED, KEPT_HEADS, MIRRORS, MirrorWorkRow, PAST_STATES, SITES,
 };
 use strongroom_metadata::{Keyring, MetadataServer, Refusal, Reply, ServerConfig, Store};
 use types::Label;
@@ -97,7 +98,7 @@ impl Mirror {
         let left = || {
             (
                 rows(self.store(), &KEPT_HEADS),
-                rows(self.store(), &SHARD_DELETIONS),
+                pending_deletions(self.store()).len(),
             )
         };
         let wanted = (objects, (STATES - 1 - objects) * SHARDS);
@@ -210,7 +211,7 @@ async fn the_first_of_many_states_can_be_recalled() {
     let mut named = DATASETS.scan(mirror.store(), &[]);
     assert!(named.all(|row| row.unwrap().1.created > date(PAST as u64)));
     drop(named);
-    assert_eq!(rows(mirror.store(), &SHARD_DELETIONS), 0);
+    assert_eq!(pending_deletions(mirror.store()).len(), 0);
 
     let recalled = mirror.server.recall_state(mirror.bucket, date(1)).await;
     let recalled = recalled.unwrap();

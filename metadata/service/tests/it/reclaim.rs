@@ -3,17 +3,21 @@
 
 use crate::fixture::{World, close_lease, run_of};
 use crate::uploads::trial;
+use metadata_state::queries::shard_deletions::{
+    MAX_SKIPPED, is_any_pending, new_reports, pending_runs,
+};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_metadata::apply::{MAX_RUNS, RUNS_PER_WALK, forgettable_runs};
-use strongroom_metadata::command::{Command, CommittedLocation, NamespaceCommand};
+use strongroom_metadata::command::{Command, CommittedLocation, NamespaceCommand, RaiseLevel};
+use strongroom_metadata::feature_level::{self, QUEUED_DELETIONS};
 use strongroom_metadata::object_lookup::locate;
 use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply, Store};
 use types::id::{BlobId, ChunkId, GroupId};
 use types::placement::{Epoch, Slot};
 use types::wire::metadata::{Lookup, LookupRange, MetadataError, WrittenRun};
-use types::wire::upkeep::{CompletedRepair, RunSlot};
+use types::wire::upkeep::{CompletedRepair, MAX_TASKS, RunSlot};
 
 const SHARDS: u8 = 6;
 
@@ -32,6 +36,79 @@ impl World {
         let deleted = NamespaceCommand::Deleted { slots };
         assert_eq!(self.machine.namespace(deleted), Reply::Done);
     }
+
+    /// Writes, deletes and condemns so many objects of one chunk, all in the first group. Returns their runs.
+    fn condemned_runs(&mut self, objects: usize) -> Vec<WrittenRun> {
+        let mut runs = Vec::new();
+        for _ in 0..objects {
+            let mut commit = self.chunked("object", 1);
+            assert!(matches!(self.commit(&commit), Reply::Committed { .. }));
+            runs.push(run_of(&mut commit).clone());
+        }
+        assert_eq!(self.delete("object"), Reply::Done);
+        while count(&self.machine.store, &DEAD_BLOBS) > 0 {
+            self.condemn(u64::MAX);
+        }
+        runs
+    }
+
+    /// Goes through the tasks of a slot of the first group as a disk does, and reports those that succeed. Returns how
+    /// many tasks it got.
+    fn work_off(&self, slot: Slot, mut succeeds: impl FnMut() -> bool) -> usize {
+        let (store, group) = (&self.machine.store, self.groups[0]);
+        let (mut after, mut tasks) = (None, 0);
+        loop {
+            let page = pending_runs(store, (group, slot), after, true, MAX_TASKS as usize).unwrap();
+            let Some((last, _)) = page.last() else {
+                return tasks;
+            };
+            after = Some(*last);
+            tasks += page.len();
+            let before = pending_deletions(store);
+            let mut done = Vec::new();
+            for &(first_chunk, _) in &page {
+                assert!(before.contains(&(group, first_chunk, slot.0)));
+                if succeeds() {
+                    done.push(RunSlot {
+                        group,
+                        first_chunk,
+                        slot,
+                    });
+                }
+            }
+            let new = new_reports(store, &done).unwrap();
+            let counted = new.iter().map(|at| (group, at.first_chunk, slot.0));
+            let left = &before - &counted.collect::<BTreeSet<_>>();
+            self.deleted(done);
+            assert_eq!(pending_deletions(store), left);
+        }
+    }
+}
+
+/// What the disks still have to remove: group, first chunk of the run, slot. Also checks that the queues are whole.
+pub(crate) fn pending_deletions(store: &Store) -> BTreeSet<(GroupId, ChunkId, u8)> {
+    let mut pending = BTreeSet::new();
+    for row in SHARD_DELETIONS.entries(store, &[]) {
+        let ((group, slot, first), _) = row.unwrap();
+        pending.insert((group, first, slot.0));
+    }
+    let mut queued = 0;
+    for row in DELETION_QUEUES.entries(store, &[]) {
+        let (group, queue) = row.unwrap();
+        let slowest = queue.positions.iter().copied().min().unwrap();
+        assert!(slowest < queue.end, "an empty queue has no row");
+        for number in slowest..queue.end {
+            let run = QUEUED_RUNS.get(store, &(group, number)).unwrap().unwrap();
+            queued += 1;
+            for (slot, position) in (0_u8..).zip(&queue.positions) {
+                if *position <= number {
+                    assert!(pending.insert((group, run.first, slot)), "pending twice");
+                }
+            }
+        }
+    }
+    assert_eq!(count(store, &QUEUED_RUNS), queued);
+    pending
 }
 
 fn at(run: &WrittenRun, slot: u8) -> RunSlot {
@@ -82,7 +159,7 @@ fn a_dead_blob_goes_step_by_step() {
 
     world.condemn(1000);
     assert_eq!(find(&world, &chunked), Ok((length, 1, Some(50))));
-    assert_eq!(count(&world.machine.store, &SHARD_DELETIONS), 0);
+    assert_eq!(pending_deletions(&world.machine.store).len(), 0);
     world.condemn(1001);
     for commit in [&inline, &chunked] {
         assert_eq!(find(&world, commit), Err(MetadataError::NoSuchObject));
@@ -92,7 +169,7 @@ fn a_dead_blob_goes_step_by_step() {
     let more = (count(store, &DEAD_BLOBS), count(store, &PAST_VERSIONS));
     assert_eq!((left, more), ((0, 0), (0, 0)));
     assert_eq!(count(store, &VERSION_IDS), 0);
-    assert_eq!(count(store, &SHARD_DELETIONS), usize::from(SHARDS));
+    assert_eq!(pending_deletions(store).len(), usize::from(SHARDS));
 
     let run = run_of(&mut chunked).clone();
     world.deleted((0..5).map(|slot| at(&run, slot)).collect());
@@ -100,7 +177,7 @@ fn a_dead_blob_goes_step_by_step() {
     assert_eq!(forgettable_runs(store).unwrap(), vec![]);
     assert_eq!(count(store, &SPENT_RUNS), 0);
     world.deleted(vec![at(&run, 5)]);
-    assert_eq!(count(store, &SHARD_DELETIONS), 0);
+    assert_eq!(pending_deletions(store).len(), 0);
     // The lease still covers its ids.
     world.forget(0);
     assert_eq!(count(store, &GROUP_RUNS), 1);
@@ -134,7 +211,7 @@ fn a_blob_that_is_shown_is_never_condemned() {
     assert!(matches!(world.commit(&chunked), Reply::Committed { .. }));
     world.machine.tick(10);
     world.condemn(u64::MAX);
-    assert_eq!(count(&world.machine.store, &SHARD_DELETIONS), 0);
+    assert_eq!(pending_deletions(&world.machine.store).len(), 0);
     let blob = BLOBS.get(&world.machine.store, &chunked.blob).unwrap();
     assert_eq!(blob.unwrap().condemned, None);
 }
@@ -142,7 +219,13 @@ fn a_blob_that_is_shown_is_never_condemned() {
 /// A blob with as many runs as possible is condemned, walked over and forgotten by small commands.
 #[test]
 fn large_blobs_go_by_small_commands() {
-    let mut world = World::new();
+    // A run has its own row and a repair row. It gets a row for each slot, or changes two rows of a queue.
+    for (level, rows_of_run) in [(QUEUED_DELETIONS - 1, 8), (QUEUED_DELETIONS, 4)] {
+        reclaim_large_blob(World::of_level(level), rows_of_run);
+    }
+}
+
+fn reclaim_large_blob(mut world: World, rows_of_run: usize) {
     let runs = u32::try_from(MAX_RUNS).unwrap();
     let mut commit = world.chunked("large", runs);
     let whole = run_of(&mut commit).clone();
@@ -188,8 +271,7 @@ fn large_blobs_go_by_small_commands() {
         world.machine.apply(condemn.clone());
         commands += 1;
     }
-    // Seven rows for each run, and its repair row.
-    assert_eq!(commands, (MAX_RUNS * 8).div_ceil(900));
+    assert_eq!(commands, (MAX_RUNS * rows_of_run).div_ceil(900));
     for index in 0..runs {
         let run = one(index);
         world.deleted((0..SHARDS).map(|slot| at(&run, slot)).collect());
@@ -211,6 +293,73 @@ fn large_blobs_go_by_small_commands() {
     );
 }
 
+/// A report of many runs changes one row, until the last slot reports them. A disk that is away holds up no other disk.
+#[test]
+fn a_report_moves_one_position() {
+    let mut world = World::new();
+    let runs = world.condemned_runs(100);
+    let store = &world.machine.store;
+    for slot in 1..SHARDS {
+        let slots: Vec<RunSlot> = runs.iter().map(|run| at(run, slot)).collect();
+        let report = Command::Namespace(NamespaceCommand::Deleted { slots });
+        assert_eq!(trial(store, &report), (Reply::Done, 1));
+        world.machine.apply(report.clone());
+        assert_eq!(trial(store, &report), (Reply::Done, 0));
+        assert_eq!(world.work_off(Slot(slot), || true), 0);
+    }
+    assert_eq!(count(store, &SPENT_RUNS), 0);
+    assert_eq!(world.work_off(Slot(0), || true), 100);
+    assert_eq!(count(store, &SPENT_RUNS), 100);
+    assert!(!is_any_pending(store).unwrap());
+}
+
+/// A report counts only so far ahead of its slot's position. The runs in between stay tasks.
+#[test]
+fn a_report_skips_a_bounded_number_of_runs() {
+    let mut world = World::new();
+    let runs = world.condemned_runs(MAX_SKIPPED + 2);
+    let store = &world.machine.store;
+    let mut pending = pending_deletions(store);
+    world.deleted(vec![at(&runs[MAX_SKIPPED + 1], 2)]);
+    assert_eq!(pending_deletions(store), pending);
+    let within = at(&runs[MAX_SKIPPED], 2);
+    world.deleted(vec![within]);
+    assert!(pending.remove(&(within.group, within.first_chunk, 2)));
+    assert_eq!(pending_deletions(store), pending);
+    assert_eq!(count(store, &SHARD_DELETIONS), MAX_SKIPPED);
+}
+
+/// Disks whose deletes fail now and then remove every run at last, also those from before the level was raised. Only
+/// what they report stops being a task.
+#[test]
+fn failing_disks_remove_everything_at_last() {
+    let mut world = World::of_level(QUEUED_DELETIONS - 1);
+    world.condemned_runs(40);
+    let level = QUEUED_DELETIONS;
+    world.machine.apply(Command::Raise(RaiseLevel { level }));
+    world.condemned_runs(600);
+    let store = &world.machine.store;
+    assert_eq!(count(store, &QUEUED_RUNS), 600);
+    // A disk that reports nothing comes to an end.
+    assert!(world.work_off(Slot(0), || false) >= 40 + MAX_SKIPPED);
+    for slot in 0..SHARDS {
+        let mut tried = 0_u32;
+        world.work_off(Slot(slot), || {
+            tried += 1;
+            tried % 7 > u32::from(slot % 3)
+        });
+    }
+    let pending = pending_deletions(store);
+    let unfinished: BTreeSet<ChunkId> = pending.iter().map(|it| it.1).collect();
+    assert!(!unfinished.is_empty());
+    assert_eq!(count(store, &SPENT_RUNS), 640 - unfinished.len());
+    for slot in 0..SHARDS {
+        world.work_off(Slot(slot), || true);
+    }
+    assert_eq!(pending_deletions(store), BTreeSet::new());
+    assert_eq!(count(store, &SPENT_RUNS), 640);
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Put { name: u8, chunks: u32, missing: u8 },
@@ -221,6 +370,7 @@ enum Step {
     Deleted { pick: usize, slots: u8 },
     Forget { age: u64 },
     NewSession,
+    Raise,
     Missing { pick: usize, slot: u8 },
     WalkSlot { slot: u8 },
     Close { slot: u8 },
@@ -240,6 +390,7 @@ fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(pick, slots)| Step::Deleted { pick, slots: slots | 3 }),
         2 => (0..60_u64).prop_map(|age| Step::Forget { age }),
         1 => Just(Step::NewSession),
+        1 => Just(Step::Raise),
         3 => (any::<usize>(), slot()).prop_map(|(pick, slot)| Step::Missing { pick, slot }),
         1 => slot().prop_map(|slot| Step::WalkSlot { slot }),
         1 => slot().prop_map(|slot| Step::Close { slot }),
@@ -273,9 +424,9 @@ struct Trial {
 }
 
 impl Trial {
-    fn new() -> Self {
+    fn new(level: u32) -> Self {
         Self {
-            world: World::new(),
+            world: World::of_level(level),
             now_ms: 0,
             epoch: 1,
             closed: [1; SHARDS as usize],
@@ -383,6 +534,12 @@ impl Trial {
                 }
                 self.aged(before);
             }
+            Step::Raise => {
+                let level = QUEUED_DELETIONS;
+                self.world
+                    .machine
+                    .apply(Command::Raise(RaiseLevel { level }));
+            }
             Step::NewSession => {
                 close_lease(&self.world.machine, self.world.session, self.world.lease.id);
                 self.world.new_session();
@@ -462,12 +619,11 @@ impl Trial {
             all
         };
         let pending = runs(&self.blobs, |blob| blob.pending.iter().copied().collect());
-        let deletes = SHARD_DELETIONS.scan(store, &[]).map(|row| {
-            let (key, _) = row.unwrap();
-            let (group, chunk) = (number(&key[..8]), number(&key[9..]));
-            (GroupId::new(group), ChunkId::new(chunk), key[8])
-        });
-        assert_eq!(deletes.collect::<BTreeSet<_>>(), pending);
+        assert_eq!(pending_deletions(store), pending);
+        assert_eq!(is_any_pending(store).unwrap(), !pending.is_empty());
+        if feature_level::of_namespace(store).unwrap() < QUEUED_DELETIONS {
+            assert_eq!(count(store, &SHARD_DELETIONS), pending.len());
+        }
         let missing = runs(&self.blobs, |blob| blob.missing.iter().copied().collect());
         let repairs = REPAIRS.scan(store, &[]).map(|row| {
             let (key, _) = row.unwrap();
@@ -509,13 +665,16 @@ fn number(bytes: &[u8]) -> u64 {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     /// Whatever is written, deleted, found missing, repaired, condemned, removed and forgotten, in any order, the rows
     /// match a simple model.
     #[test]
-    fn rows_are_what_a_naive_model_says(steps in prop::collection::vec(step(), 1..80)) {
-        let mut trial = Trial::new();
+    fn rows_are_what_a_naive_model_says(
+        level in QUEUED_DELETIONS - 1..=QUEUED_DELETIONS,
+        steps in prop::collection::vec(step(), 1..80),
+    ) {
+        let mut trial = Trial::new(level);
         for step in &steps {
             trial.take(step);
             trial.check();

@@ -31,6 +31,7 @@ pub(crate) mod request_deduplication;
 pub(crate) mod runs;
 pub(crate) mod sessions;
 mod settings;
+mod shard_deletions;
 mod shared_blobs;
 mod staging;
 pub(crate) mod sweep;

@@ -4,7 +4,7 @@
 
 use crate::command::{Command, CommittedLocation, NamespaceCommand, Proposal};
 use crate::store::txn::{RowAge, Txn};
-use crate::tables::{BLOBS, GROUP_RUNS, HEADS, PARTS, REPLIES, SHARD_DELETIONS, VERSION_IDS};
+use crate::tables::{BLOBS, GROUP_RUNS, HEADS, PARTS, REPLIES, VERSION_IDS};
 use types::id::{ChunkId, RequestId};
 
 /// Has a transaction read the rows of these proposals before they are applied. It changes no result.
@@ -41,10 +41,6 @@ fn push_keys(command: &NamespaceCommand, keys: &mut Vec<Vec<u8>>) {
                 BLOBS.key(&part.blob),
             ]);
             push_runs(&part.place, keys);
-        }
-        NamespaceCommand::Deleted { slots } => {
-            let tasks = slots.iter().map(|at| (at.group, at.slot, at.first_chunk));
-            keys.extend(tasks.map(|task| SHARD_DELETIONS.key(&task)));
         }
         NamespaceCommand::DeleteObject(delete) => keys.extend([
             reply(delete.request),

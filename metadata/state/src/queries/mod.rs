@@ -24,6 +24,7 @@ pub mod recoding;
 pub mod recoding_walk;
 pub mod removals;
 pub mod ring_seals;
+pub mod shard_deletions;
 pub mod sharing_rules;
 pub mod stale_rows;
 pub mod time;

@@ -77,8 +77,9 @@ pub use key_rotation::ResealWalkRow;
 pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk, WalkCounts};
 pub use namespace::{
     BlobRow, BlobRowLocation, BucketIdRow, BucketRow, ClockRow, DeadBlobRow, DeletionHoldRow,
-    DowntimeRow, EarlierLabel, ExtentRow, GroupEpochRow, GroupRunRow, HeadRow, LeaseRow,
-    PastVersionRow, RepairRow, ReplyRow, RequestDigest, SessionRow, ShardDeletionRow, VersionRow,
+    DeletionQueueRow, DowntimeRow, EarlierLabel, ExtentRow, GroupEpochRow, GroupRunRow, HeadRow,
+    LeaseRow, PastVersionRow, QueuedRunRow, RepairRow, ReplyRow, RequestDigest, SessionRow,
+    ShardDeletionRow, VersionRow,
 };
 pub use object_lock::{LockRow, RetentionRow};
 pub use policies::{PolicyRow, RoleRow, UserGroupRow};
@@ -280,8 +281,11 @@ pub const BUCKET_SETTINGS: Table<(BucketId, u32), Bytes> = Table::new(0x69, "buc
 /// Heads of plain objects that were replaced or deleted, by the cluster time of that. They serve requests that still
 /// read the object, until its blobs are condemned.
 pub const PAST_VERSIONS: Table<(u64, VersionId), PastVersionRow> = Table::new(0x5b, "pasts");
-/// Slots of condemned runs from which a disk still has to remove shards: group, slot, first chunk of the run. One scan
-/// finds everything that a disk has to remove.
+/// Groups with condemned runs that some slot has not passed.
+pub const DELETION_QUEUES: Table<GroupId, DeletionQueueRow> = Table::new(0x94, "deletion queues");
+/// Those runs, by group and number.
+pub const QUEUED_RUNS: Table<(GroupId, u64), QueuedRunRow> = Table::new(0x95, "queued runs");
+/// Slots from which a disk still has to remove a condemned run, outside the queue: group, slot, first chunk of the run.
 pub const SHARD_DELETIONS: Table<(GroupId, Slot, ChunkId), ShardDeletionRow> =
     Table::new(0x5c, "deletes");
 /// Condemned runs that every disk has removed, by last chunk. Their rows go when no lease covers them.

@@ -262,6 +262,9 @@ pub struct GroupRunRow {
     /// Whether disks were told to remove it.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub condemned: bool,
+    /// The number that it got in its group's queue of deletions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queued_as: Option<u64>,
 }
 
 /// A group as commits see it.
@@ -312,6 +315,34 @@ pub struct PastVersionRow {
 pub struct ShardDeletionRow {
     /// How many chunks the run has.
     pub chunks: u32,
+}
+
+/// How far the slots of a group have come in removing its condemned runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeletionQueueRow {
+    /// The number that the next run gets.
+    pub end: u64,
+    /// For each slot, the number of the first run that it has not passed.
+    pub positions: Vec<u64>,
+}
+
+impl DeletionQueueRow {
+    /// How many runs the slots have not passed, in sum.
+    pub fn pending(&self) -> u64 {
+        let behind = self.positions.iter();
+        behind.map(|at| self.end.saturating_sub(*at)).sum()
+    }
+}
+
+/// A condemned run in the queue of its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueuedRunRow {
+    pub first: ChunkId,
+    /// How many chunks it has.
+    pub chunks: u32,
+    /// Whether a slot has passed it without a report, and so got a row in table `deletes`.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub was_skipped: bool,
 }
 
 /// A label that a bucket had.

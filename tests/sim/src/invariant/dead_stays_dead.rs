@@ -1,10 +1,10 @@
 //! Deleted data does not come back. A reference count never rises from zero. Disks delete a blob only after it is
 //! committed as dead and the reclaim delay has passed in cluster time.
 
-use super::shards::trailing;
+use super::shards::{orders_deletion, trailing};
 use super::{Holds, Invariant};
 use crate::chronicle::Entry;
-use metadata::tables::{BLOBS, CLOCK, SHARD_DELETIONS};
+use metadata::tables::{BLOBS, CLOCK};
 use std::time::Duration;
 use types::BlobId;
 
@@ -41,10 +41,7 @@ impl Invariant for DeadStaysDead {
                 return Err(format!("{id} was condemned after {kept:?}, not {due:?}"));
             }
         }
-        let deletes = entry
-            .rows_of(&SHARD_DELETIONS)
-            .any(|(_, row)| row.is_some());
-        if deletes && !condemned {
+        if orders_deletion(entry) && !condemned {
             let index = entry.at.index;
             return Err(format!(
                 "disks are told by entry {index} of what is not dead"

@@ -3,9 +3,10 @@
 //!
 //! The run itself checks that everything in the backup can be read.
 
+use super::shards::orders_deletion;
 use super::{Holds, Invariant, Stored};
 use crate::chronicle::Entry;
-use metadata::tables::{DELETION_HOLD, SHARD_DELETIONS};
+use metadata::tables::DELETION_HOLD;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{DiskId, ShardKey};
 
@@ -24,10 +25,7 @@ impl Invariant for RestoredBackup {
         let holds = DELETION_HOLD
             .contains(entry.before, &())
             .expect("a row of ours");
-        let deletes = entry
-            .rows_of(&SHARD_DELETIONS)
-            .any(|(_, row)| row.is_some());
-        match holds && deletes {
+        match holds && orders_deletion(entry) {
             true => Err(format!("entry {} tells disks to delete", entry.at.index)),
             false => Ok(()),
         }

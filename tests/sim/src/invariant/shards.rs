@@ -1,9 +1,10 @@
 //! The shards that should exist according to the rows: for each live run, each chunk and each slot.
 
 use super::Rows;
+use crate::chronicle::Entry;
 use metadata::tables::{
     BLOBS, BlobRowLocation, GROUP_RUNS, GROUPS, GroupRunRow, KeptVersion, LEASES, OLD_VERSIONS,
-    REPAIRS, TableKey,
+    QUEUED_RUNS, REPAIRS, SHARD_DELETIONS, TableKey,
 };
 use types::block::SEGMENT_BYTES;
 use types::placement::{Group, Slot};
@@ -140,4 +141,21 @@ pub(super) fn holder(rows: &Rows, group: GroupId, slot: u8) -> Option<DiskId> {
 /// The number at the end of a key.
 pub(super) fn trailing(key: &[u8]) -> u64 {
     u64::from_be_bytes(*key.last_chunk().expect("a key that ends with a number"))
+}
+
+/// Whether an entry tells disks to delete a run that was not condemned before it.
+pub(super) fn orders_deletion(entry: &Entry<'_>) -> bool {
+    let is_new = |key: &[u8], first: ChunkId, chunks: u32| {
+        let group = GroupId::new(trailing(&key[..8]));
+        let last = first.plus(u64::from(chunks) - 1);
+        let run = GROUP_RUNS.get(entry.before, &(group, last));
+        let run = run.expect("a row of ours");
+        !run.is_some_and(|run| run.condemned && run.first == first)
+    };
+    let mut queued = entry.rows_of(&QUEUED_RUNS);
+    let mut separate = entry.rows_of(&SHARD_DELETIONS);
+    queued.any(|(key, row)| row.is_some_and(|row| is_new(key, row.first, row.chunks)))
+        || separate.any(|(key, row)| {
+            row.is_some_and(|row| is_new(key, ChunkId::new(trailing(key)), row.chunks))
+        })
 }

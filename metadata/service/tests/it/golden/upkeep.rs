@@ -193,6 +193,7 @@ pub(super) fn rows(golden: &mut Samples) {
         first: CHUNK,
         blob: BLOB,
         condemned: true,
+        queued_as: None,
     };
     golden.check_row(
         "group run condemned",
@@ -200,6 +201,29 @@ pub(super) fn rows(golden: &mut Samples) {
         &(GROUP, CHUNK.plus(1)),
         &row,
     );
+    let row = GroupRunRow {
+        queued_as: Some(7),
+        ..row
+    };
+    golden.check_row(
+        "group run queued",
+        &GROUP_RUNS,
+        &(GROUP, CHUNK.plus(1)),
+        &row,
+    );
+    let queue = DeletionQueueRow {
+        end: 9,
+        positions: vec![9, 8, 9, 7, 9, 9],
+    };
+    golden.check_row("deletion queue", &DELETION_QUEUES, &GROUP, &queue);
+    for (name, was_skipped) in [("queued run", false), ("queued run skipped", true)] {
+        let row = QueuedRunRow {
+            first: CHUNK,
+            chunks: 2,
+            was_skipped,
+        };
+        golden.check_row(name, &QUEUED_RUNS, &(GROUP, 7), &row);
+    }
     let run = ChunkRun {
         group: GROUP,
         first_chunk: CHUNK,

@@ -105,6 +105,7 @@ impl Hall {
                         first,
                         blob,
                         condemned,
+                        queued_as: None,
                     },
                 );
             }

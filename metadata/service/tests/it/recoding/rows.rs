@@ -3,6 +3,7 @@
 use super::narrow;
 use crate::destruction::{ask_for, number};
 use crate::fixture::{World, key, profile, run_of};
+use crate::reclaim::pending_deletions;
 use crate::uploads::trial;
 use crate::versions::committed;
 use std::collections::BTreeSet;
@@ -282,11 +283,11 @@ fn a_switch_retires_the_old_runs() {
     let repairs = REPAIRS.scan(store, &[]).map(|row| row.unwrap().1.blob);
     assert_eq!(repairs.collect::<Vec<_>>(), [retired[0]; 2]);
     world.condemn_all();
-    assert_eq!(SHARD_DELETIONS.scan(store, &[]).count(), 0);
+    assert_eq!(pending_deletions(store).len(), 0);
     world.recode(RecodeCommand::Release { retired });
     world.condemn_all();
-    assert_eq!(SHARD_DELETIONS.scan(store, &group.bytes()).count(), 6);
-    assert_eq!(SHARD_DELETIONS.scan(store, &[]).count(), 6);
+    let groups = pending_deletions(store).into_iter().map(|it| it.0);
+    assert_eq!(groups.collect::<Vec<_>>(), [group; 6]);
     assert_eq!(RECODE_TOTALS.get(store, &()).unwrap(), None);
 }
 
@@ -303,10 +304,7 @@ fn retired_runs_go_with_their_blob() {
     world.condemn_all();
     world.condemn_all();
     assert_eq!(world.retired(), []);
-    assert_eq!(
-        SHARD_DELETIONS.scan(&world.machine.store, &[]).count(),
-        6 + 5
-    );
+    assert_eq!(pending_deletions(&world.machine.store).len(), 6 + 5);
 }
 
 /// A blob keeps its location if the new one is not whole or not fenced. If it no longer needs the new runs, they die.
@@ -349,7 +347,8 @@ fn a_wrong_switch_leaves_the_blob_as_it_is() {
         assert_eq!(reply, refusal.clone().map_or(Reply::Done, Reply::Refused));
         assert_eq!((world.blob_row(blob), world.retired()), (before, vec![]));
         world.condemn_all();
-        let deleted = SHARD_DELETIONS.scan(&world.machine.store, &NARROW_GROUP.bytes());
+        let deleted = pending_deletions(&world.machine.store).into_iter();
+        let deleted = deleted.filter(|it| it.0 == NARROW_GROUP);
         assert_eq!(deleted.count(), if refusal.is_none() { 5 } else { 0 });
     }
 }

@@ -127,6 +127,7 @@ pub(in crate::apply) fn write_runs(
                     first,
                     blob,
                     condemned: false,
+                    queued_as: None,
                 },
             );
             let chunks = run.chunks;

@@ -11,19 +11,19 @@
 //! answers for it.
 
 use super::repairs::check_report_count;
+use super::shard_deletions::{self, ROWS_OF_QUEUING};
 use super::{deletion_hold, past_versions, recoding};
 use crate::apply::ApplyResult;
+use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{RowAge, Rows, Txn};
 use crate::tables::{
-    BLOBS, BlobRow, BlobRowLocation, CONDEMNED_BLOBS, DEAD_BLOBS, GROUP_EPOCHS, GROUP_RUNS,
-    GroupRunRow, INLINE_BLOBS, LEASES, REPAIRS, RETIRED_OF, SHARD_DELETIONS, SPENT_RUNS,
-    ShardDeletionRow, TableKey,
+    BLOBS, BlobRow, BlobRowLocation, CONDEMNED_BLOBS, DEAD_BLOBS, GROUP_RUNS, GroupRunRow,
+    INLINE_BLOBS, LEASES, REPAIRS, RETIRED_OF, SPENT_RUNS, TableKey,
 };
 use types::id::{BlobId, ChunkId, GroupId};
 use types::manifest::ChunkRun;
-use types::placement::Slot;
 use types::profile::Profile;
 use types::wire::upkeep::RunSlot;
 
@@ -34,8 +34,8 @@ pub const BLOBS_PER_COMMAND: usize = 200;
 
 /// Rows of a condemned blob itself: the blob, its death, its inline bytes, its condemnation.
 const ROWS_OF_BLOB: usize = 4;
-/// With one run of six shards. It only decides how many rows are fetched ahead.
-const USUAL_ROWS_OF_BLOB: usize = ROWS_OF_BLOB + 7;
+/// With one queued run. It only decides how many rows are fetched ahead.
+const USUAL_ROWS_OF_BLOB: usize = ROWS_OF_BLOB + 1 + ROWS_OF_QUEUING;
 
 pub(in crate::apply) fn condemn(txn: &mut Txn<'_>, died_before_ms: u64) -> ApplyResult {
     if deletion_hold::are_deletions_held(txn)? {
@@ -124,21 +124,28 @@ fn condemn_run(
     let Some(row) = row.filter(|row| !row.condemned) else {
         return Ok(true);
     };
-    let rows = 1 + profile.total_shards() + run.missing.len();
+    let has_queue = feature_level::of_namespace(txn)? >= feature_level::QUEUED_DELETIONS;
+    let tasks = match has_queue {
+        true => ROWS_OF_QUEUING,
+        false => profile.total_shards(),
+    };
+    let rows = 1 + tasks + run.missing.len();
     if rows > *rows_left {
         return Ok(false);
     }
     *rows_left -= rows;
-    let condemned = true;
-    GROUP_RUNS.put(txn, &key, &GroupRunRow { condemned, ..row });
-    let chunks = run.chunks;
-    for slot in slots(profile) {
-        SHARD_DELETIONS.put(
-            txn,
-            &(run.group, slot, run.first_chunk),
-            &ShardDeletionRow { chunks },
-        );
-    }
+    let queued_as = if has_queue {
+        Some(shard_deletions::enqueue(txn, profile, run)?)
+    } else {
+        shard_deletions::write_separate_rows(txn, profile, run);
+        None
+    };
+    let row = GroupRunRow {
+        condemned: true,
+        queued_as,
+        ..row
+    };
+    GROUP_RUNS.put(txn, &key, &row);
     for slot in &run.missing {
         REPAIRS.delete(txn, &(run.group, run.first_chunk, *slot));
     }
@@ -147,26 +154,8 @@ fn condemn_run(
 
 pub(in crate::apply) fn record_deleted_shards(txn: &mut Txn<'_>, done: &[RunSlot]) -> ApplyResult {
     check_report_count(done.len())?;
-    for at in done {
-        let key = (at.group, at.slot, at.first_chunk);
-        let (Some(row), Some(group)) = (
-            SHARD_DELETIONS.get(txn, &key)?,
-            GROUP_EPOCHS.get(txn, &at.group)?,
-        ) else {
-            continue;
-        };
-        SHARD_DELETIONS.delete(txn, &key);
-        let mut pending = false;
-        for slot in slots(group.profile).filter(|slot| *slot != at.slot) {
-            pending = SHARD_DELETIONS.contains(txn, &(at.group, slot, at.first_chunk))?;
-            if pending {
-                break;
-            }
-        }
-        if !pending {
-            let last = at.first_chunk.plus(u64::from(row.chunks) - 1);
-            SPENT_RUNS.put(txn, &(last, at.group), &());
-        }
+    for (group, last) in shard_deletions::record(txn, done)? {
+        SPENT_RUNS.put(txn, &(last, group), &());
     }
     Ok(Reply::Done)
 }
@@ -251,10 +240,6 @@ fn has_no_bytes(blob: &BlobRow) -> bool {
         BlobRowLocation::Inline => true,
         BlobRowLocation::Runs { runs, .. } => runs.is_empty(),
     }
-}
-
-fn slots(profile: Profile) -> impl Iterator<Item = Slot> {
-    (0..).map(Slot).take(profile.total_shards())
 }
 
 fn last_of(run: &ChunkRun) -> ChunkId {

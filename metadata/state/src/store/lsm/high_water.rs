@@ -13,9 +13,9 @@ use std::collections::HashMap;
 
 /// The first bytes of a stored key name its table.
 const TABLE_BYTES: usize = 2;
-/// Tables whose ids ascend under a prefix, with the length of that prefix: replies by session, runs by group, and shard
-/// deletions by group and slot. A wrong entry only costs time.
-const PREFIXES: [(u8, usize); 3] = [(0x45, 8), (0x4d, 8), (0x5c, 9)];
+/// Tables whose ids ascend under a prefix, with the length of that prefix: replies by session, runs and queued runs by
+/// group, and shard deletions by group and slot. A wrong entry only costs time.
+const PREFIXES: [(u8, usize); 4] = [(0x45, 8), (0x4d, 8), (0x5c, 9), (0x95, 8)];
 /// From then on, only whole tables get a mark.
 const MAX_MARKS: usize = 1 << 15;
 
@@ -79,7 +79,7 @@ fn scope_of(key: &[u8]) -> Option<&[u8]> {
 mod tests {
     use super::*;
     use crate::store::row_format::row_key;
-    use crate::tables::{BLOBS, GROUP_RUNS, REPLIES, SHARD_DELETIONS};
+    use crate::tables::{BLOBS, GROUP_RUNS, QUEUED_RUNS, REPLIES, SHARD_DELETIONS};
     use types::id::{BlobId, ChunkId, GroupId, SessionId};
     use types::placement::Slot;
 
@@ -91,6 +91,7 @@ mod tests {
             BLOBS.key(&BlobId::new(1)),
             REPLIES.key(&(SessionId::new(1), 2)),
             GROUP_RUNS.key(&(group, chunk)),
+            QUEUED_RUNS.key(&(group, 2)),
             SHARD_DELETIONS.key(&(group, Slot(3), chunk)),
         ] {
             let stored = row_key(&key);
