@@ -313,6 +313,28 @@ fn a_report_moves_one_position() {
     assert!(!is_any_pending(store).unwrap());
 }
 
+/// A report that ends many runs forgets those that no lease covers. Their blobs stay while their wraps may be valid.
+#[test]
+fn a_large_report_forgets_what_no_lease_covers() {
+    for (level, marked) in [(QUEUED_DELETIONS - 1, 90), (QUEUED_DELETIONS, 40)] {
+        let mut world = World::of_level(level);
+        world.condemned_runs(40);
+        world.new_session();
+        world.condemned_runs(50);
+        close_lease(&world.machine, world.session, world.lease.id);
+        // The free runs lie between two leases.
+        world.new_session();
+        for slot in 0..SHARDS {
+            assert_eq!(world.work_off(Slot(slot), || true), 90);
+        }
+        let store = &world.machine.store;
+        let rows = || (count(store, &SPENT_RUNS), count(store, &GROUP_RUNS));
+        assert_eq!((rows(), count(store, &BLOBS)), ((marked, marked), 90));
+        world.forget(u64::MAX);
+        assert_eq!((rows(), count(store, &BLOBS)), ((40, 40), 40));
+    }
+}
+
 /// A report counts only so far ahead of its slot's position. The runs in between stay tasks.
 #[test]
 fn a_report_skips_a_bounded_number_of_runs() {

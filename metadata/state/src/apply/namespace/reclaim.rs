@@ -32,6 +32,10 @@ pub const ROWS_PER_COMMAND: usize = 900;
 /// Most blobs, and most runs, that one command condemns or forgets.
 pub const BLOBS_PER_COMMAND: usize = 200;
 
+/// A report that ends so many runs forgets them itself, which saves marking them as spent. For fewer runs it is not worth
+/// reading all leases.
+const MIN_FORGOTTEN_AT_ONCE: usize = 32;
+
 /// Rows of a condemned blob itself: the blob, its death, its inline bytes, its condemnation.
 const ROWS_OF_BLOB: usize = 4;
 /// With one queued run. It only decides how many rows are fetched ahead.
@@ -154,7 +158,24 @@ fn condemn_run(
 
 pub(in crate::apply) fn record_deleted_shards(txn: &mut Txn<'_>, done: &[RunSlot]) -> ApplyResult {
     check_report_count(done.len())?;
-    for (group, last) in shard_deletions::record(txn, done)? {
+    let mut spent = shard_deletions::record(txn, done)?;
+    if spent.len() >= MIN_FORGOTTEN_AT_ONCE
+        && feature_level::of_namespace(txn)? >= feature_level::QUEUED_DELETIONS
+        && !deletion_hold::are_deletions_held(txn)?
+    {
+        let leased = leased_chunks(txn)?;
+        // Leases never overlap, so only the last one that begins at or before a chunk can cover it.
+        let is_free = |(_, last): &(GroupId, ChunkId)| {
+            let begun = leased.partition_point(|(first, _)| *first <= last.get());
+            leased[..begun]
+                .last()
+                .is_none_or(|(_, end)| *end < last.get())
+        };
+        let (free, covered): (Vec<_>, Vec<_>) = spent.into_iter().partition(is_free);
+        forget_runs(txn, &free)?;
+        spent = covered;
+    }
+    for (group, last) in spent {
         SPENT_RUNS.put(txn, &(last, group), &());
     }
     Ok(Reply::Done)
@@ -167,12 +188,7 @@ pub(in crate::apply) fn record_deleted_shards(txn: &mut Txn<'_>, done: &[RunSlot
 /// # Errors
 /// When the store is broken.
 pub fn forgettable_runs(rows: &impl Rows) -> Result<Vec<(GroupId, ChunkId)>, StoreError> {
-    let mut leased = Vec::new();
-    for row in LEASES.scan(rows, &[]) {
-        let (_, lease) = row?;
-        leased.push((lease.first.get(), lease.first.get() + (lease.count - 1)));
-    }
-    leased.sort_unstable();
+    let leased = leased_chunks(rows)?;
     let mut free = Vec::new();
     let mut from = 0_u64;
     // The gaps between leases, and what lies after the last lease.
@@ -190,12 +206,23 @@ pub fn forgettable_runs(rows: &impl Rows) -> Result<Vec<(GroupId, ChunkId)>, Sto
     Ok(free)
 }
 
+/// The first and the last chunk of each lease, in order.
+fn leased_chunks(rows: &impl Rows) -> Result<Vec<(u64, u64)>, StoreError> {
+    let mut leased = Vec::new();
+    for row in LEASES.scan(rows, &[]) {
+        let (_, lease) = row?;
+        leased.push((lease.first.get(), lease.first.get() + (lease.count - 1)));
+    }
+    leased.sort_unstable();
+    Ok(leased)
+}
+
 pub(in crate::apply) fn forget(txn: &mut Txn<'_>, died_before_ms: u64) -> ApplyResult {
     let spent = forgettable_runs(txn)?;
-    txn.fetch_ahead(spent.iter().map(|run| GROUP_RUNS.key(run)), RowAge::Old);
-    for (group, last) in spent {
-        forget_run(txn, group, last)?;
+    for (group, last) in &spent {
+        SPENT_RUNS.delete(txn, &(*last, *group));
     }
+    forget_runs(txn, &spent)?;
     let aged: Vec<_> = CONDEMNED_BLOBS
         .entries_between(txn, &0_u64.bytes(), &died_before_ms.bytes())
         .take(BLOBS_PER_COMMAND)
@@ -211,9 +238,22 @@ pub(in crate::apply) fn forget(txn: &mut Txn<'_>, died_before_ms: u64) -> ApplyR
     Ok(Reply::Done)
 }
 
-/// Changes at most three rows: the run in its group, the mark that it is spent, and its blob.
+/// Forgets runs that every disk has removed and that no lease covers.
+fn forget_runs(txn: &mut Txn<'_>, runs: &[(GroupId, ChunkId)]) -> Result<(), StoreError> {
+    txn.fetch_ahead(runs.iter().map(|run| GROUP_RUNS.key(run)), RowAge::Old);
+    let mut blobs: Vec<Vec<u8>> = Vec::new();
+    for run in runs {
+        blobs.extend(GROUP_RUNS.get(txn, run)?.map(|row| BLOBS.key(&row.blob)));
+    }
+    txn.fetch_ahead(blobs, RowAge::Old);
+    for (group, last) in runs {
+        forget_run(txn, *group, *last)?;
+    }
+    Ok(())
+}
+
+/// Changes at most two rows: the run in its group, and its blob.
 fn forget_run(txn: &mut Txn<'_>, group: GroupId, last: ChunkId) -> Result<(), StoreError> {
-    SPENT_RUNS.delete(txn, &(last, group));
     let row = GROUP_RUNS.get(txn, &(group, last))?;
     let row = row.ok_or(StoreError::Damaged)?;
     GROUP_RUNS.delete(txn, &(group, last));
