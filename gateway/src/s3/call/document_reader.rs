@@ -75,6 +75,9 @@ impl DocumentReader {
         let (bytes, memory) = self.receive(&mut payload, max_bytes).await?;
         let algorithm = declared.algorithm();
         let mut hasher = BodyHasher::new(&[algorithm]);
+        if expected.is_none() {
+            hasher = hasher.without_md5();
+        }
         hasher.update(&bytes);
         let digests = hasher.finish();
         content_md5::verify(expected, digests.md5)?;
