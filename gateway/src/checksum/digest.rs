@@ -115,6 +115,20 @@ impl BodyHasher {
     }
 }
 
+/// The MD5 of each body. That takes a fraction of the time of one body after the other.
+pub(crate) fn md5_of_each(bodies: &[&[u8]]) -> Vec<[u8; 16]> {
+    /// Enough to keep the lanes full. Each step looks at all sums that are not finished.
+    const TOGETHER: usize = 64;
+    let mut found = Vec::with_capacity(bodies.len());
+    for bodies in bodies.chunks(TOGETHER) {
+        let mut sums: Vec<Md5> = bodies.iter().map(|_| Md5::new()).collect();
+        let pieces = bodies.iter().map(|body| std::iter::once(*body));
+        md5::update_together(sums.iter_mut().zip(pieces));
+        found.extend(sums.into_iter().map(Md5::finalize));
+    }
+    found
+}
+
 impl ChecksumHasher {
     fn new(algorithm: ChecksumAlgorithm) -> Self {
         let hasher: Box<dyn Hasher> = match algorithm {
@@ -173,6 +187,22 @@ mod tests {
         assert_eq!(both.md5, of(&[]).md5);
         let without = BodyHasher::new(&[crc]).without_md5().finish();
         assert_eq!(without.md5, None);
+    }
+
+    /// Bodies of any lengths that are hashed together have the MD5 that each has alone.
+    #[test]
+    fn sums_do_not_mix() {
+        let bytes: Vec<u8> = (0..=250).cycle().take(10_000).collect();
+        let bodies: Vec<&[u8]> = (0..150_usize)
+            .map(|at| &bytes[at..][..at * 37 % 999])
+            .collect();
+        let alone = |body: &&[u8]| {
+            let mut sum = Md5::new();
+            sum.update(body);
+            sum.finalize()
+        };
+        let expected: Vec<_> = bodies.iter().map(alone).collect();
+        assert_eq!(md5_of_each(&bodies), expected);
     }
 
     /// The checksums are the published ones.

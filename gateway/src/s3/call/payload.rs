@@ -22,6 +22,8 @@ pub(crate) struct Payload {
     pub(crate) length: Option<u64>,
     /// The headers after the body. They are known once it was read to its end.
     pub(crate) trailers: HeaderMap,
+    /// The MD5 of the bytes, if the gateway has computed it before they are read.
+    pub(crate) md5: Option<[u8; 16]>,
     kept: Option<KeptPieces>,
 }
 
@@ -66,9 +68,12 @@ impl Payload {
     }
 
     /// An entry of a batch. Its bytes were counted with the batch.
-    pub(crate) fn entry(bytes: Bytes) -> Self {
+    pub(crate) fn entry(bytes: Bytes, md5: Option<[u8; 16]>) -> Self {
         let length = Some(bytes.len() as u64);
-        Self::of(PayloadSource::Entry(Some(bytes)), length)
+        Self {
+            md5,
+            ..Self::of(PayloadSource::Entry(Some(bytes)), length)
+        }
     }
 
     fn of(source: PayloadSource, length: Option<u64>) -> Self {
@@ -77,6 +82,7 @@ impl Payload {
             meter: UploadMeter::default(),
             length,
             trailers: HeaderMap::new(),
+            md5: None,
             kept: None,
         }
     }

@@ -85,7 +85,8 @@ impl DeclaredBody {
         let mut algorithms = vec![algorithm];
         algorithms.extend(also);
         let mut hasher = BodyHasher::new(&algorithms);
-        if md5 == Md5Use::OnlyDeclared && self.md5.is_none() {
+        let needs_md5 = md5 == Md5Use::Computed || self.md5.is_some();
+        if !needs_md5 || payload.md5.is_some() {
             hasher = hasher.without_md5();
         }
         let mut hasher = BackgroundHasher::new(hasher);
@@ -112,7 +113,8 @@ impl DeclaredBody {
                 self.allowed.min,
             ));
         }
-        let digests = hasher.finish().await;
+        let mut digests = hasher.finish().await;
+        digests.md5 = digests.md5.or(payload.md5).filter(|_| needs_md5);
         content_md5::verify(self.md5, digests.md5)?;
         self.checksum
             .verify(digests.of(algorithm), &payload.trailers)?;
