@@ -31,14 +31,21 @@ pub(super) fn with_progress(
     all: u64,
     work: impl FnOnce() -> Result<()> + Send,
 ) -> Result<()> {
+    let (watcher, has_ended) = (thread::current(), AtomicBool::new(false));
     thread::scope(|scope| {
-        let work = scope.spawn(work);
+        let work = scope.spawn(|| {
+            let result = work();
+            has_ended.store(true, Relaxed);
+            watcher.unpark();
+            result
+        });
         follow_progress(Unit::Bytes, || {
             Ok(ProgressStep {
                 done: done.load(Relaxed).min(all),
                 all,
                 a_second: None,
-                outcome: work.is_finished().then_some(()),
+                // Work that panics does not say that it has ended.
+                outcome: (has_ended.load(Relaxed) || work.is_finished()).then_some(()),
             })
         })?;
         join(work)

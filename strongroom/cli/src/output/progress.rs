@@ -30,7 +30,7 @@ pub struct ProgressStep<T> {
     pub outcome: Option<T>,
 }
 
-/// Shows the progress until the work has ended.
+/// Shows the progress until the work has ended. Unparking the thread makes it look at once.
 pub fn follow_progress<T>(
     unit: Unit,
     mut look: impl FnMut() -> Result<ProgressStep<T>>,
@@ -64,7 +64,7 @@ pub fn follow_progress<T>(
             }
             bar.set_message(pace);
         }
-        std::thread::sleep(POLL_INTERVAL);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
