@@ -307,6 +307,9 @@ def test_an_entry_of_a_batch_is_a_put(s3, bucket, tmp_path):
     tar = subprocess.run(["tar", "-C", tmp_path, "-c", "."], capture_output=True, check=True).stdout
     assert len(call("PUT", f"{bucket}?batch=", tar).json()["stored"]) == 2
     stored = {"d/a": b"1", "n" * 200: b"2"}
+    for key, content in stored.items():
+        etag = s3.head_object(Bucket=bucket, Key=key)["ETag"]
+        assert etag == f'"{hashlib.md5(content).hexdigest()}"'
     for path in (f"{bucket}/pre/?batch=", f"{bucket}?batch=&prefix=pre"):
         assert call("PUT", path, tar).status == 400
     for headers, status, code in (
@@ -320,6 +323,7 @@ def test_an_entry_of_a_batch_is_a_put(s3, bucket, tmp_path):
     for headers, status in (
         ({"if-none-match": "*"}, 412),
         ({"x-amz-checksum-crc32": "AAAAAA=="}, 400),
+        ({"content-md5": "AAAAAAAAAAAAAAAAAAAAAA=="}, 400),
     ):
         assert call("PUT", f"{bucket}?batch=", tar_of(("d/a", b"3", headers))).status == status
     assert contents(s3, bucket) == stored
