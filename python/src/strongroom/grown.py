@@ -14,7 +14,7 @@ from strongroom.cursor import Place
 from strongroom.interleaving import Interleaving
 from strongroom.part import Part
 from strongroom.reads import Reads
-from strongroom.source import Draw, Order, Ordering, Source, reads_of_draws
+from strongroom.source import Draw, Order, Ordering, Source, reads_of_draws, sample_bytes_of
 
 EARLIER, WHOLE = 0, 1
 MOST_JOINS = 64
@@ -42,6 +42,10 @@ class Grown(Source[Any]):
     @property
     def fingerprint(self) -> str:
         return self.whole.fingerprint
+
+    @property
+    def sample_bytes(self) -> int | None:
+        return sample_bytes_of([self.earlier, self.whole])
 
     @property
     def contents(self) -> str:

@@ -30,6 +30,7 @@ from strongroom.source import (
     order_of,
     poor_order_of,
     reads_of_draws,
+    sample_bytes_of,
     versions_of,
 )
 
@@ -88,6 +89,10 @@ class Mixture(Source[Any]):
         sources = [str(source.fingerprint) for source in self.sources]
         later = [list(stage) for stage in self._stages[1:]]
         return _digest(["mixture 1", len(self), self.weights, self._lengths, sources, *later])
+
+    @property
+    def sample_bytes(self) -> int | None:
+        return sample_bytes_of(self.sources)
 
     @cached_property
     def contents(self) -> str:

@@ -122,10 +122,15 @@ def run(reads: Reads[T]) -> T:
 
 def together(all_reads: Sequence[Reads[T]]) -> Reads[list[T]]:
     """The results of several reads, in as many rounds as the longest takes."""
-    jobs = [_Job(reads) for reads in all_reads]
+    return list((yield from side_by_side(all_reads)))
+
+
+def side_by_side(all_reads: Sequence[Reads[T]]) -> Reads[Iterator[T]]:
+    """The same, but the error of a read is raised at its turn, after the results before it."""
+    jobs = deque(_Job(reads) for reads in all_reads)
     while waiting := [job for job in jobs if job.wanted]:
         _hand_out((yield _all_wanted(waiting)), waiting)
-    return [job.result() for job in jobs]
+    return (jobs.popleft().result() for _ in range(len(jobs)))
 
 
 def pipeline(all_reads: Iterable[Reads[T]]) -> Generator[T, None, None]:

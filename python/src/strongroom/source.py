@@ -73,6 +73,13 @@ class Source(ABC, Generic[S]):
         """Differs if there are other samples or if their order is another."""
 
     @property
+    def sample_bytes(self) -> int | None:
+        """The most memory that a sample takes, if that is known before it is read. Several batches
+        of such samples may share a request.
+        """
+        return None
+
+    @property
     def contents(self) -> str:
         """Tells sources apart that have the same fingerprint: they have the same bytes if their
         `contents` have a word in common.
@@ -210,6 +217,18 @@ def reads_of_draws(sources: Sequence[Samples[Any]], draws: Sequence[Draw]) -> Re
 def shares_requests(samples: Samples[Any]) -> bool:
     """A class with a `read` of its own makes its own requests, also if it is a subclass."""
     return getattr(samples.read, "__func__", None) is Source.read
+
+
+def sample_bytes_of(all_samples: Iterable[Samples[Any]]) -> int | None:
+    """The largest `sample_bytes`, if all have one and share requests."""
+    most = 0
+    for samples in all_samples:
+        is_shared = isinstance(samples, Source) and shares_requests(samples)
+        size = getattr(samples, "sample_bytes", None) if is_shared else None
+        if size is None:
+            return None
+        most = max(most, size)
+    return most or None
 
 
 def contents_of(samples: Samples[Any]) -> list[str]:

@@ -11,7 +11,7 @@ from strongroom.errors import ChangedDataError
 from strongroom.interleaving import Interleaving
 from strongroom.part import Part, Ranges
 from strongroom.reads import Reads
-from strongroom.source import Order, Ordering, Source, Undecodable, reads_of
+from strongroom.source import Order, Ordering, Source, Undecodable, reads_of, sample_bytes_of
 
 S = TypeVar("S")
 
@@ -87,6 +87,10 @@ class Subset(Source[S]):
     @property
     def fingerprint(self) -> str:
         return f"{self._source.fingerprint}/split/{self._validation}/{self._seed}/{self._is_held:d}"
+
+    @property
+    def sample_bytes(self) -> int | None:
+        return sample_bytes_of([self._source])
 
     @property
     def contents(self) -> str:

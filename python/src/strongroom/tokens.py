@@ -120,6 +120,11 @@ class Tokens(IndexedSource[Any]):
         run = f"/{self.run}" if self.run > 1 else ""
         return f"{self._index.head.fingerprint}/{self.length}/{self.stride}{run}"
 
+    @property
+    def sample_bytes(self) -> int:
+        # A position has 8 bytes.
+        return self.length * (int(self.dtype[1:]) + (8 if self.documents else 0))
+
     def order(self, seed: int | None, epoch: int) -> Order:
         return self._order(len(self), seed, epoch)
 
