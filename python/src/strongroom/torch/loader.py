@@ -14,6 +14,7 @@ from torch.utils.data import default_collate, default_convert
 from strongroom.cursor import Loop
 from strongroom.torch import with_accelerate, with_lightning
 from strongroom.torch.callers import call_of
+from strongroom.torch.collation import collate
 from strongroom.torch.reading import kept_random_numbers, seed_of
 from strongroom.torch.streaming import StreamingDataset
 
@@ -109,7 +110,8 @@ class _Collate:
     """Calls `collate_fn`. PyTorch would take a `StopIteration` from it for the end of the epoch."""
 
     def __init__(self, collate_fn: Callable[[list[Any]], Any] | None) -> None:
-        self._collate_fn = collate_fn or default_convert
+        is_default = collate_fn is default_collate
+        self._collate_fn = collate if is_default else collate_fn or default_convert
 
     def __call__(self, samples: list[Any]) -> Any:
         try:

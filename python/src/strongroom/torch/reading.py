@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import gc
 import hashlib
+import os
 import random
 import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from functools import cache
 from typing import Any, TypeVar
 
 import torch
+from torch.utils.data import get_worker_info
 
 from strongroom.epoch import Plan, read_epoch
 from strongroom.source import Samples
@@ -17,7 +21,7 @@ from strongroom.torch.decoding import Decoder
 
 T = TypeVar("T")
 READ_AHEAD = 1
-"""By default, the batches that a process reads while it returns another."""
+"""By default, the requests that a process has under way while it returns a batch."""
 
 
 def read_batches(
@@ -29,6 +33,8 @@ def read_batches(
     `collate_fn` get the same numbers for the same batch, in whichever process they run and wherever
     the run was resumed. A process that trains calls it within `kept_random_numbers`.
     """
+    if get_worker_info():
+        _freeze_inherited_objects(os.getpid())
     epoch, order = plan.start.epoch, plan.order(samples)
 
     def index_at(position: int, attempt: int | None) -> Any:
@@ -63,6 +69,14 @@ def seed_of(text: str) -> int:
 
 def as_it_is(sample: Any) -> Any:
     return sample
+
+
+@cache
+def _freeze_inherited_objects(process: int) -> None:
+    """Once in each worker. A full garbage collection would write to every object of the imported
+    modules and of the training, so the kernel would copy their pages.
+    """
+    gc.freeze()
 
 
 def _seed_generators(seed: int) -> None:
