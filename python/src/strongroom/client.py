@@ -26,6 +26,7 @@ from strongroom.call import TOO_MANY, Body, Call, Items, Part, read_ahead_of_use
 from strongroom.call import missing_error as missing_error
 from strongroom.credentials import REFUSED
 from strongroom.errors import BrokenAnswerError
+from strongroom.memory_file import RequestBody
 from strongroom.outage import Outage, error_code, may_pass, status
 from strongroom.response import Response
 from strongroom.session import Environment, environment, open_s3
@@ -242,7 +243,14 @@ class Client:
     def call(self, operation: str, **parameters: Any) -> Any:
         """An operation of `s3` on a bucket, repeated while the store does not answer."""
         what = parameters.get("Key", parameters.get("Prefix", ""))
-        request = partial(getattr(self.s3, operation), **parameters)
+        method, body = getattr(self.s3, operation), parameters.get("Body")
+
+        def request() -> Any:
+            if isinstance(body, RequestBody):
+                # An earlier attempt may have read from it.
+                body.seek(0)
+            return method(**parameters)
+
         return self._insist(request, f"s3://{parameters['Bucket']}/{what}")
 
     def expect_store(self) -> None:

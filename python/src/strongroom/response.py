@@ -7,13 +7,17 @@ response of `http.client` below them, which removes the chunked coding without a
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Callable
+from functools import partial
 from http.client import HTTPException, HTTPResponse
 from typing import Any, TypeVar
 
 from strongroom.errors import BrokenAnswerError
 
 T = TypeVar("T")
+MOST_TLS_BYTES = 1 << 30
+"""A read also ends with its buffer."""
 
 
 class Response:
@@ -26,6 +30,8 @@ class Response:
         self._file = below if isinstance(below, HTTPResponse) else self._pooled
         self._read1: Callable[[int], bytes] = getattr(self._file, "read1", self._file.read)
         self._has_ended = False
+        if isinstance(below, HTTPResponse):
+            _shorten_tls_reads(below)
 
     def read1(self, most: int, /) -> bytes:
         """Waits for no more bytes than there are. So the first items come sooner, and those that
@@ -44,6 +50,18 @@ class Response:
         if self._has_ended and self._file is not self._pooled:
             self._pooled.release_conn()
         self._pooled.close()
+
+
+def _shorten_tls_reads(response: HTTPResponse) -> None:
+    """TLS delivers 16 KiB a read, and `socket` and `ssl` run six functions in Python for each. This
+    lets the buffered file of one response call the C function below them.
+    """
+    raw: Any = getattr(response.fp, "raw", None)
+    socket = getattr(raw, "_sock", None)
+    tls = getattr(socket, "_sslobj", None) if type(socket) is ssl.SSLSocket else None
+    # Those functions take a broken connection for the end of a body that has no length.
+    if tls is not None and (response.chunked or response.length is not None):
+        raw.readinto = partial(tls.read, MOST_TLS_BYTES)
 
 
 def _received(read: Callable[[Any], T], argument: object) -> T:

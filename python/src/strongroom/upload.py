@@ -12,7 +12,8 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from strongroom.client import Client
-from strongroom.crc import crc32
+from strongroom.crc import combine, crc32
+from strongroom.memory_file import RequestBody
 
 PART_BYTES = 16 << 20
 PARTS_OF_A_SIZE = 1000
@@ -20,6 +21,8 @@ PARTS_OF_A_SIZE = 1000
 IN_FLIGHT = 8
 """Parts that are sent at the same time. So many, and one more, are in memory. A gateway computes
 the MD5 of eight parts at once."""
+LENT_IN_FLIGHT = 16
+"""The same for parts of lent bytes, which need no memory of their own."""
 
 
 class Upload(io.RawIOBase):
@@ -33,6 +36,10 @@ class Upload(io.RawIOBase):
         self._buffer = bytearray()
         self._filled = 0
         """Of the buffer. Beyond that, it may hold an earlier part."""
+        self._lent: list[tuple[int, memoryview]] = []
+        """The part's other bytes, each piece with its position between those of the buffer."""
+        self._room = self._part_bytes
+        self._part_crc = 0
         self._written = 0
         self._upload: dict[str, Any] | None = None
         self._parts: list[Future[dict[str, Any]]] = []
@@ -48,25 +55,41 @@ class Upload(io.RawIOBase):
         rest = memoryview(data).cast("B")
         length = len(rest)
         while rest:
-            piece = rest[: self._part_bytes - self._filled]
+            piece = rest[: self._room]
             begin, self._filled = self._filled, self._filled + len(piece)
             rest = rest[len(piece) :]
             if begin < len(self._buffer):
                 memoryview(self._buffer)[begin : self._filled] = piece
             else:
                 self._buffer += piece
-            if self._filled == self._part_bytes:
-                self._send()
-        self._written += length
+            self._part_crc = crc32(piece, self._part_crc)
+            self._advance(len(piece))
         return length
+
+    def lend(self, data: memoryview) -> int:
+        """Writes bytes without copying them, and returns their CRC-32. The upload fails if they
+        change before they are sent, which may be as late as in `finish`.
+        """
+        crc = 0
+        while data:
+            piece, data = data[: self._room], data[self._room :]
+            self._lent.append((self._filled, piece))
+            piece_crc = crc32(piece)
+            crc = combine(crc, piece_crc, len(piece))
+            self._part_crc = combine(self._part_crc, piece_crc, len(piece))
+            self._advance(len(piece))
+        return crc
 
     def finish(self) -> None:
         """Sends the rest and makes the object."""
         if self._upload is None:
-            self._client.call("put_object", **self._object, Body=self._buffer)
+            body = bytearray().join(self._pieces()) if self._lent else self._buffer
+            if self._lent and crc32(body) != self._part_crc:
+                place = "s3://{Bucket}/{Key}".format(**self._object)
+                raise RuntimeError(f"{place} is not stored: its bytes changed during the upload")
+            self._client.call("put_object", **self._object, Body=body)
             return
-        if self._filled:
-            del self._buffer[self._filled :]
+        if self._room < self._part_bytes:
             self._send()
         parts = {"Parts": [part.result() for part in self._parts]}
         self._client.call("complete_multipart_upload", **self._upload, MultipartUpload=parts)
@@ -83,6 +106,20 @@ class Upload(io.RawIOBase):
             with contextlib.suppress(BotoCoreError, ClientError):
                 self._client.s3.abort_multipart_upload(**self._upload)
 
+    def _advance(self, length: int) -> None:
+        self._written += length
+        self._room -= length
+        if not self._room:
+            self._send()
+
+    def _pieces(self) -> list[memoryview]:
+        """The bytes of the part, in order."""
+        copied, pieces, begin = memoryview(self._buffer), [], 0
+        for end, lent in self._lent:
+            pieces += [copied[begin:end], lent]
+            begin = end
+        return [*pieces, copied[begin : self._filled]]
+
     def _send(self) -> None:
         if self._upload is None:
             started = self._client.call(
@@ -90,27 +127,32 @@ class Upload(io.RawIOBase):
             )
             self._upload = {**self._object, "UploadId": started["UploadId"]}
         number = len(self._parts) + 1
-        part = self._client.threads.submit(self._send_part, number, self._buffer)
+        part = self._client.threads.submit(self._send_part, number, self._pieces(), self._part_crc)
         self._parts.append(part)
         self._running.append((part, self._buffer))
-        self._buffer, self._filled = bytearray(), 0
+        self._buffer, self._filled, self._lent, self._part_crc = bytearray(), 0, [], 0
         if number % PARTS_OF_A_SIZE == 0:
             self._part_bytes *= 2
-        if len(self._running) > IN_FLIGHT:
+        self._room = self._part_bytes
+        while self._must_wait():
             oldest, buffer = self._running.popleft()
             oldest.result()
             # New memory costs more than the copy into it.
             if len(buffer) == self._part_bytes:
                 self._buffer = buffer
 
-    def _send_part(self, number: int, body: bytearray) -> dict[str, Any]:
+    def _must_wait(self) -> bool:
+        memory = sum(len(buffer) for _, buffer in self._running)
+        return memory > IN_FLIGHT * self._part_bytes or len(self._running) > LENT_IN_FLIGHT
+
+    def _send_part(self, number: int, pieces: list[memoryview], crc: int) -> dict[str, Any]:
         sent = self._client.call(
             "upload_part",
             **self._upload or {},
             PartNumber=number,
-            Body=body,
+            Body=RequestBody(*pieces),
             ChecksumAlgorithm="CRC32",
-            ChecksumCRC32=base64.b64encode(crc32(body).to_bytes(4, "big")).decode(),
+            ChecksumCRC32=base64.b64encode(crc.to_bytes(4, "big")).decode(),
         )
         # Stores without checksums return none.
         known = {name: sent[name] for name in ("ETag", "ChecksumCRC32") if name in sent}
