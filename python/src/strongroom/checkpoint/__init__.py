@@ -14,7 +14,11 @@ never touches the data of a checkpoint that is already there.
     cleanup         deletes after a save
     ranges          reads and verifies stored ranges
     copies          finds values that differ between ranks, of which PyTorch saves only one
-    streams, writer, reader   the interfaces of PyTorch; only these and `copies` import it
+    tensors         loads a large tensor with one copy
+    archives        saves a large tensor without a copy
+    streams, writer, reader   the interfaces of PyTorch
+
+Only `copies` and the modules below it in this list import PyTorch.
 """
 
 from __future__ import annotations

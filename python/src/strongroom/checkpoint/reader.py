@@ -9,11 +9,11 @@ from contextlib import closing
 from typing import Any
 
 from torch.distributed.checkpoint.filesystem import FileSystemReader
-from torch.distributed.checkpoint.planner import LoadPlan, LoadPlanner, ReadItem
+from torch.distributed.checkpoint.planner import LoadItemType, LoadPlan, LoadPlanner, ReadItem
 from torch.futures import Future
 
 from strongroom import checkpoint
-from strongroom.checkpoint import ranges
+from strongroom.checkpoint import ranges, tensors
 from strongroom.checkpoint.ranges import Limits, Range
 from strongroom.checkpoint.streams import OneRange, Store
 from strongroom.client import Client
@@ -67,9 +67,21 @@ class Reader(FileSystemReader):
             with closing(ranges.read(self.client, in_order, limits)) as contents:
                 for each, content in contents:
                     self.fs = OneRange(self.client, each, content)
-                    super().read_data(dataclasses.replace(plan, items=items[each]), planner).wait()
+                    self._load(dataclasses.replace(plan, items=items[each]), planner, content)
         finally:
             self.fs = store
         done = Future()
         done.set_result(None)
         return done
+
+    def _load(self, plan: LoadPlan, planner: LoadPlanner, content: memoryview) -> None:
+        """Loads the items of one range."""
+        stored, tensor = self.storage_data[plan.items[0].storage_index], None
+        is_tensor = all(item.type == LoadItemType.TENSOR for item in plan.items)
+        if is_tensor and not getattr(stored, "transform_descriptors", None):
+            tensor = tensors.view(content)
+        if tensor is None:
+            super().read_data(plan, planner).wait()
+        else:
+            for item in plan.items:
+                tensors.deliver(tensor, item, planner)

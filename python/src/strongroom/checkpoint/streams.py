@@ -6,18 +6,21 @@ from __future__ import annotations
 
 import io
 import os
-from collections.abc import Generator
+from collections import deque
+from collections.abc import Generator, Iterable
 from contextlib import contextmanager
 from typing import Any
 
 from torch.distributed.checkpoint.filesystem import FileSystemBase
+from torch.distributed.checkpoint.planner import WriteItem
 
 from strongroom import buffers
 from strongroom.checkpoint import metadata_file
+from strongroom.checkpoint.archives import Archive
 from strongroom.checkpoint.location import Location, locate
 from strongroom.checkpoint.ranges import Range
 from strongroom.client import Client
-from strongroom.crc import crc32
+from strongroom.crc import combine, crc32
 from strongroom.upload import Upload
 
 
@@ -64,10 +67,15 @@ class Store(FileSystemBase):
 
 
 class Uploads(Store):
-    """Takes the data of one rank."""
+    """Takes the data of one rank. The archives follow what PyTorch has written, in whichever of its
+    files is ready first.
+    """
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, archives: Iterable[Archive]) -> None:
         super().__init__(client)
+        self._waiting = deque(archives)
+        self.appended: list[tuple[WriteItem, Location, int, int]] = []
+        """The archives in files that are stored, with offset and length."""
         self.checksums: dict[Location, dict[tuple[int, int], int]] = {}
         """Of the files that are stored, by offset and length."""
         self.failure: BaseException | None = None
@@ -77,14 +85,26 @@ class Uploads(Store):
         upload = _SummedUpload(self._client, path)
         try:
             yield upload
+            appended = []
+            while archive := self._next_archive():
+                offset = upload.tell()
+                archive.write(upload)
+                appended.append((archive.item, path, offset, upload.tell() - offset))
             # PyTorch also makes a file for a rank or a thread that has nothing to save.
             if upload.tell():
                 upload.finish()
             self.checksums[path] = upload.checksums
+            self.appended.extend(appended)
         except BaseException as error:
             self.failure = error
             upload.abort()
             raise
+
+    def _next_archive(self) -> Archive | None:
+        try:
+            return self._waiting.popleft()
+        except IndexError:
+            return None
 
 
 class Memory(Store):
@@ -133,6 +153,11 @@ class _SummedUpload(Upload):
     def write(self, data: Any) -> int:
         self._crc = crc32(data, self._crc)
         return super().write(data)
+
+    def lend(self, data: memoryview) -> int:
+        crc = super().lend(data)
+        self._crc = combine(self._crc, crc, len(data))
+        return crc
 
     def tell(self) -> int:
         end = super().tell()

@@ -17,14 +17,14 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch.distributed as dist
-from torch.distributed.checkpoint.filesystem import FileSystemWriter
+from torch.distributed.checkpoint.filesystem import FileSystemWriter, _StorageInfo
 from torch.distributed.checkpoint.metadata import Metadata, MetadataIndex, TensorStorageMetadata
 from torch.distributed.checkpoint.planner import SavePlan, SavePlanner
 from torch.distributed.checkpoint.storage import WriteResult
 from torch.futures import Future
 
 from strongroom import checkpoint
-from strongroom.checkpoint import commit, copies, metadata_file, retention
+from strongroom.checkpoint import archives, commit, copies, metadata_file, retention
 from strongroom.checkpoint.location import Location, locate
 from strongroom.checkpoint.streams import Memory, Store, Uploads
 from strongroom.client import Client
@@ -105,20 +105,28 @@ class Writer(FileSystemWriter):
         return plan
 
     def write_data(self, plan: SavePlan, planner: SavePlanner) -> Any:
-        uploads = Uploads(self.client)
+        # An extension, such as compression, has to see all bytes.
+        has_extensions = getattr(getattr(self, "transforms", None), "extensions", None)
+        ours: list[archives.Archive] = []
+        others = plan.items
+        if self.single_file_per_rank and not has_extensions:
+            ours, others = archives.divide(plan.items, planner)
+        uploads = Uploads(self.client, ours)
         step = self._step(uploads)
         prefix = f"{uuid.uuid4()}/{plan.storage_data.prefix}"
         names = dataclasses.replace(plan.storage_data, prefix=prefix)
-        plan = dataclasses.replace(plan, storage_data=names)
-        written = super(Writer, step).write_data(plan, planner)
+        rest = dataclasses.replace(plan, items=others, storage_data=names)
+        results = list(super(Writer, step).write_data(rest, planner).value())
+        for item, file, offset, length in uploads.appended:
+            name = file.key[file.key.rindex(prefix) :]
+            results.append(WriteResult(item.index, length, _StorageInfo(name, offset, length)))
         # PyTorch does not pass on the errors of its additional threads.
-        if len(written.value()) != len(plan.items):
+        if len(results) != len(plan.items):
             raise uploads.failure or RuntimeError(f"{step.path}: not everything was written")
-        for stored in (result.storage_data for result in written.value()):
+        for stored in (result.storage_data for result in results):
             # An attribute, and no class of ours, so that PyTorch alone can read the metadata.
             checksums = uploads.checksums[step.path / stored.relative_path]
             stored.crc32 = checksums[stored.offset, stored.length]
-        results = list(written.value())
         if isinstance(state := getattr(planner, "state_dict", None), Mapping):
             # Results are all that PyTorch sends to the coordinator once the writer sees the values.
             results.append(WriteResult(MetadataIndex(""), 0, copies.summarize(state)))
