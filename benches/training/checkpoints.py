@@ -1,4 +1,4 @@
-"""Saves and loads a checkpoint of 2 GiB with one client, and prints the speed of both.
+"""Saves and loads a checkpoint of 2 GiB with one client, and prints the speed and cost of both.
 
 One rank has the tensors of 32 transformer layers. Both clients have their default settings. A value
 that differs after the load ends the run.
@@ -66,19 +66,23 @@ def main(name: str) -> None:
     gigabytes = sum(tensor.nbytes for tensor in state.values()) / 1e9
     place = f"s3://{BUCKET}/checkpoints/{uuid.uuid4()}/step-1"
 
-    began = time.monotonic()
-    dcp.save(state, storage_writer=writer(place))
-    save = time.monotonic() - began
+    def measure(done: str, work: Callable[[], object]) -> dict[str, float]:
+        began, used = time.monotonic(), time.process_time()
+        work()
+        return {
+            f"GB/s {done}": gigabytes / (time.monotonic() - began),
+            f"client's processor seconds a GB {done}": (time.process_time() - used) / gigabytes,
+        }
+
+    saved = measure("saved", lambda: dcp.save(state, storage_writer=writer(place)))
     for tensor in state.values():
         tensor.zero_()
-    began = time.monotonic()
-    dcp.load(state, storage_reader=reader(place))
-    load = time.monotonic() - began
+    loaded = measure("loaded", lambda: dcp.load(state, storage_reader=reader(place)))
 
     for key, of in names.items():
         if not torch.equal(state[key].view(torch.int64), value(*of).view(torch.int64)):
             raise SystemExit(f"{key} differs after the load")
-    data.report({"GB/s saved": gigabytes / save, "GB/s loaded": gigabytes / load})
+    data.report(saved | loaded)
 
 
 if __name__ == "__main__":
