@@ -35,7 +35,9 @@ const MAX_SCANS: usize = 64;
 const HITS_PER_CHECK: u64 = 16;
 
 /// `None`: there is no such row.
-type Generation = HashMap<Vec<u8>, Option<Vec<u8>>>;
+///
+/// The default hasher would take a twentieth of the time of a commit.
+type Generation = HashMap<Vec<u8>, Option<Vec<u8>>, foldhash::fast::RandomState>;
 type KeyBounds = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 /// The default keeps no row.
