@@ -16,12 +16,14 @@ use std::{env, fs};
 use strongroom_tests::Cluster;
 
 /// The files in `extras/` that guard the promises of checkpoints and of the loader.
-const CORE_TESTS: [&str; 9] = [
+const CORE_TESTS: [&str; 11] = [
     "test_changing_runs.py",
     "test_checkpoint.py",
     "test_checkpoint_copies.py",
     "test_checkpoint_integrity.py",
     "test_checkpoint_property.py",
+    "test_checkpoint_tensors.py",
+    "test_collation.py",
     "test_erased_samples.py",
     "test_loader.py",
     "test_replicas.py",
