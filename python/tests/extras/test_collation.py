@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import numpy
@@ -84,9 +84,11 @@ def test_pytorch_takes_over_after_a_failed_write(
     assert collation.collate(list(ROWS[:3])).tolist() == ROWS[:3].tolist()
 
 
-def test_a_registered_collation_counts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(default_collate_fn_map, numpy.ndarray, lambda batch, **_: len(batch))
-    assert collation.collate(list(ROWS[:3])) == 3
+@pytest.mark.parametrize("kind", [numpy.ndarray, torch.Tensor, dict, Mapping])
+def test_a_registered_collation_counts(monkeypatch: pytest.MonkeyPatch, kind: type) -> None:
+    monkeypatch.setitem(default_collate_fn_map, kind, lambda batch, **_: len(batch))
+    samples = [{"tokens": row} for row in ROWS[:3]]
+    assert plain(collation.collate(samples)) == (3 if issubclass(dict, kind) else [("tokens", 3)])
 
 
 def test_windows_arrive_from_workers(store: Store, s3: Client) -> None:

@@ -15,7 +15,11 @@ from typing import Any
 import torch
 import torch.multiprocessing
 from torch.utils.data import default_collate, get_worker_info
-from torch.utils.data._utils.collate import collate_numpy_array_fn, default_collate_fn_map
+from torch.utils.data._utils.collate import (
+    collate_numpy_array_fn,
+    collate_tensor_fn,
+    default_collate_fn_map,
+)
 
 WRITTEN_TOGETHER = 1024
 """The most buffers of a system call on Linux."""
@@ -24,11 +28,12 @@ WRITTEN_TOGETHER = 1024
 def collate(samples: list[Any]) -> Any:
     if not (samples and _shares_files() and (numpy := sys.modules.get("numpy"))):
         return default_collate(samples)
-    # A program may have registered a collation of its own.
-    if default_collate_fn_map.get(numpy.ndarray) is not collate_numpy_array_fn:
+    # A program may have registered a collation of its own. Arrays also pass that of tensors.
+    registered = [default_collate_fn_map.get(kind) for kind in (numpy.ndarray, torch.Tensor)]
+    if registered != [collate_numpy_array_fn, collate_tensor_fn]:
         return default_collate(samples)
     first = samples[0]
-    if type(first) is dict and dict not in default_collate_fn_map:
+    if type(first) is dict and not isinstance(first, tuple(default_collate_fn_map)):
         return {key: collate([sample[key] for sample in samples]) for key in first}
     if _are_alike(samples, numpy.ndarray) and (stacked := _stacked(samples)) is not None:
         return stacked
