@@ -16,7 +16,7 @@ use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply, Store};
 use types::id::{BlobId, ChunkId, GroupId};
 use types::placement::{Epoch, Slot};
-use types::wire::metadata::{Lookup, LookupRange, MetadataError, WrittenRun};
+use types::wire::metadata::{Lookup, LookupRange, MetadataError, WallTime, WrittenRun};
 use types::wire::upkeep::{CompletedRepair, MAX_TASKS, RunSlot};
 
 const SHARDS: u8 = 6;
@@ -333,6 +333,34 @@ fn a_large_report_forgets_what_no_lease_covers() {
         world.forget(u64::MAX);
         assert_eq!((rows(), count(store, &BLOBS)), ((40, 40), 40));
     }
+}
+
+/// While deletions are held, even a large report only marks its runs as spent. The leader proposes no `Forget` until the
+/// hold is released.
+#[test]
+fn a_large_report_forgets_nothing_while_deletions_are_held() {
+    let mut world = World::new();
+    world.condemned_runs(50);
+    close_lease(&world.machine, world.session, world.lease.id);
+    // Only their runs keep the blobs now.
+    world.forget(u64::MAX);
+    let hold = DeletionHoldRow {
+        since: WallTime(0),
+        entry: 1,
+    };
+    world
+        .machine
+        .write(|txn| DELETION_HOLD.put(txn, &(), &hold));
+    for slot in 0..SHARDS {
+        assert_eq!(world.work_off(Slot(slot), || true), 50);
+    }
+    let store = &world.machine.store;
+    let rows = || (count(store, &SPENT_RUNS), count(store, &GROUP_RUNS));
+    assert_eq!((rows(), count(store, &BLOBS)), ((50, 50), 50));
+    let release = NamespaceCommand::ReleaseDeletions;
+    assert_eq!(world.machine.namespace(release), Reply::Done);
+    world.forget(u64::MAX);
+    assert_eq!((rows(), count(store, &BLOBS)), ((0, 0), 0));
 }
 
 /// A report counts only so far ahead of its slot's position. The runs in between stay tasks.

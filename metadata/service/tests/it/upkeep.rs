@@ -1,11 +1,12 @@
 //! What storage servers ask and report, over a log in memory.
 
-use crate::fixture::{OverMemoryLog, key, profile};
+use crate::fixture::{Machine, OverMemoryLog, key, profile};
 use crate::service::Gateway;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use strongroom_metadata::ServerConfig;
 use strongroom_metadata::command::{Command, NamespaceCommand};
+use strongroom_metadata::feature_level::QUEUED_DELETIONS;
 use strongroom_metadata::tables::*;
 use types::id::{ChunkId, DiskId, GroupId, VersionId};
 use types::placement::{Epoch, Group, GroupTable, Slot};
@@ -20,11 +21,14 @@ use types::wire::{MetadataService, UpkeepService};
 pub(crate) const DELAY: Duration = Duration::from_secs(20);
 
 pub(crate) async fn gateway() -> Gateway {
-    let config = ServerConfig {
+    Gateway::with(config()).await
+}
+
+fn config() -> ServerConfig {
+    ServerConfig {
         reclaim_after: DELAY,
         ..ServerConfig::new(profile())
-    };
-    Gateway::with(config).await
+    }
 }
 
 impl Gateway {
@@ -75,10 +79,14 @@ impl Gateway {
 
     pub(crate) async fn all_repairs(&self) -> BTreeMap<DiskId, Vec<RepairTask>> {
         let page = async |disk, after| self.server.repairs(disk, after).await.unwrap();
-        self.all(page, |task| task.at).await
+        let all: BTreeMap<DiskId, Vec<RepairTask>> = self.all(page, |task| task.at).await;
+        for tasks in all.values() {
+            assert!(tasks.is_sorted_by_key(|task| task.at));
+        }
+        all
     }
 
-    /// Every disk's tasks, page by page.
+    /// Every disk's tasks, page by page. They come group by group, each once.
     async fn all<T>(
         &self,
         page: impl AsyncFn(DiskId, Option<RunSlot>) -> Vec<T>,
@@ -95,7 +103,9 @@ impl Gateway {
                 }
                 tasks.extend(page);
             }
-            assert!(tasks.is_sorted_by_key(at));
+            assert!(tasks.iter().map(at).is_sorted_by_key(|run| run.group));
+            let distinct: BTreeSet<RunSlot> = tasks.iter().map(at).collect();
+            assert_eq!(distinct.len(), tasks.len());
             all.insert(disk.id, tasks);
         }
         all
@@ -182,7 +192,7 @@ async fn disks_are_told_of_the_dead_after_the_delay() {
     assert_eq!(runs(&gateway), 1);
 }
 
-/// If there are more tasks than one answer holds, they come in pages, in order, each once.
+/// If there are more tasks than one answer holds, they come in pages, each once.
 #[tokio::test(start_paused = true)]
 async fn tasks_come_in_pages() {
     let mut gateway = gateway().await;
@@ -210,6 +220,57 @@ async fn tasks_come_in_pages() {
     for tasks in gateway.all_deletes().await.values() {
         assert_eq!(tasks.len(), 300);
     }
+}
+
+/// The tasks of a disk and the count in the status cover separate rows and queued runs alike.
+/// Method: runs are condemned before and after the level is raised. Two groups get both kinds, and two get one kind each.
+#[tokio::test(start_paused = true)]
+async fn tasks_cover_separate_rows_and_queues() {
+    let machine = Machine::raised_to(QUEUED_DELETIONS - 1);
+    machine.tick(1);
+    let mut gateway = Gateway::over(machine, config()).await;
+    let groups = gateway.table().await.groups;
+    let (mut queued, mut separate) = (Vec::new(), Vec::new());
+    let mut expected: BTreeSet<(GroupId, ChunkId)> = BTreeSet::new();
+    // The queued runs have the lower chunk ids, and are handed out later.
+    for (names, chosen) in [(&mut queued, [0_usize, 2, 3]), (&mut separate, [0, 1, 3])] {
+        for index in chosen.repeat(60) {
+            let name = format!("object-{}", expected.len());
+            let (mut commit, _) = gateway.chunked(&name, crate::fixture::chunk_bytes()).await;
+            let WrittenLocation::Runs { runs, .. } = &mut commit.place else {
+                panic!()
+            };
+            runs[0].group = groups[index].id;
+            expected.insert((runs[0].group, runs[0].first_chunk));
+            gateway.server.commit_object(commit).await.unwrap();
+            names.push(name);
+        }
+    }
+    for names in [separate, queued] {
+        gateway.server.renew_session(gateway.session).await.unwrap();
+        for name in names {
+            gateway.delete(gateway.bucket.id, &name).await;
+        }
+        tokio::time::sleep(DELAY * 2).await;
+        gateway.server.core.raise_level().await.unwrap();
+    }
+    assert_eq!(SHARD_DELETIONS.scan(gateway.store(), &[]).count(), 6 * 180);
+    assert_eq!(QUEUED_RUNS.scan(gateway.store(), &[]).count(), 180);
+
+    let mut left: u64 = 6 * 360;
+    for (disk, tasks) in gateway.all_deletes().await {
+        assert_eq!(gateway.server.health(vec![]).await.unwrap().deletes, left);
+        let done: Vec<RunSlot> = tasks.iter().map(|task| task.at).collect();
+        let told: BTreeSet<_> = done.iter().map(|at| (at.group, at.first_chunk)).collect();
+        assert_eq!(told, expected);
+        for page in done.chunks(MAX_TASKS as usize) {
+            gateway.server.deleted(disk, page.to_vec()).await.unwrap();
+        }
+        left -= 360;
+        tokio::time::sleep(Duration::from_secs(11)).await;
+    }
+    assert_eq!(gateway.server.health(vec![]).await.unwrap().deletes, 0);
+    assert!(gateway.all_deletes().await.values().all(Vec::is_empty));
 }
 
 /// A shard that is reported as bad is a task for its disk until the disk has repaired it. Readers avoid it meanwhile. A
