@@ -1,0 +1,1 @@
+¢Ok‘‚¦statusÍ¥¤bodyÄ	who leads

@@ -1,0 +1,1 @@
+§commits’ÄoneÄanother
