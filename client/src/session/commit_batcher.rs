@@ -13,8 +13,8 @@ use types::wire::commit_batches::{COMMITS_PATH, CommitAnswers, CommitBatch, MAX_
 use types::wire::metadata_calls::commit_object;
 use types::{NodeId, codec};
 
-/// As many as the leader has entries under way before it makes commits wait itself.
-const TURNS: usize = 4;
+/// Short batches cost more than they save: with 4 turns, 8 writers are a tenth slower than without batches.
+const TURNS: usize = 16;
 /// A longer commit is worth a call of its own. An object that lies in its row is well below this.
 const MAX_SHARED_BYTES: usize = 16 << 10;
 
