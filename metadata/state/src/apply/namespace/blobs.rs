@@ -4,6 +4,7 @@
 use super::runs::{admit_runs, note_run_lengths};
 use crate::apply::ApplyError;
 use crate::apply::namespace::incarnation;
+use crate::apply::namespace::runs::last_chunk;
 use crate::command::CommittedLocation;
 use crate::id_counters::was_issued;
 use crate::queries::time::cluster_time_ms;
@@ -118,7 +119,7 @@ pub(in crate::apply) fn write_runs(
 ) {
     if let BlobRowLocation::Runs { runs, .. } = place {
         for run in runs {
-            let last = run.first_chunk.plus(u64::from(run.chunks) - 1);
+            let last = last_chunk(run.first_chunk, run.chunks);
             let first = run.first_chunk;
             GROUP_RUNS.put(
                 txn,

@@ -14,6 +14,7 @@ use super::repairs::check_report_count;
 use super::shard_deletions::{self, ROWS_OF_QUEUING};
 use super::{deletion_hold, past_versions, recoding};
 use crate::apply::ApplyResult;
+use crate::apply::namespace::runs::last_chunk;
 use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
@@ -70,8 +71,9 @@ fn fetch_blobs_and_runs(txn: &mut Txn<'_>, blobs: &[BlobId]) -> Result<(), Store
     for id in blobs {
         if let Some(BlobRowLocation::Runs { runs, .. }) = BLOBS.get(txn, id)?.map(|row| row.place) {
             keys.extend(
-                runs.iter()
-                    .map(|run| GROUP_RUNS.key(&(run.group, last_of(run)))),
+                runs.iter().map(|run| {
+                    GROUP_RUNS.key(&(run.group, last_chunk(run.first_chunk, run.chunks)))
+                }),
             );
         }
     }
@@ -123,7 +125,7 @@ fn condemn_run(
     run: &ChunkRun,
     rows_left: &mut usize,
 ) -> Result<bool, StoreError> {
-    let key = (run.group, last_of(run));
+    let key = (run.group, last_chunk(run.first_chunk, run.chunks));
     let row = GROUP_RUNS.get(txn, &key)?;
     let Some(row) = row.filter(|row| !row.condemned) else {
         return Ok(true);
@@ -280,8 +282,4 @@ fn has_no_bytes(blob: &BlobRow) -> bool {
         BlobRowLocation::Inline => true,
         BlobRowLocation::Runs { runs, .. } => runs.is_empty(),
     }
-}
-
-fn last_of(run: &ChunkRun) -> ChunkId {
-    run.first_chunk.plus(u64::from(run.chunks) - 1)
 }

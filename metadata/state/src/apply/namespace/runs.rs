@@ -197,3 +197,8 @@ fn chunk_bounds(run: &WrittenRun) -> Option<(u64, u64)> {
     let last = first.checked_add(u64::from(run.chunks).checked_sub(1)?)?;
     Some((first, last))
 }
+
+/// The last chunk of a run, under which the run has its row in its group.
+pub(super) fn last_chunk(first: ChunkId, chunks: u32) -> ChunkId {
+    first.plus(u64::from(chunks) - 1)
+}

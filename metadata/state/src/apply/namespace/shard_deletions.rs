@@ -3,6 +3,7 @@
 //!
 //! Invariant: a run is returned as removed exactly once, by the command that records the report of its last slot.
 
+use crate::apply::namespace::runs::last_chunk;
 use crate::queries::shard_deletions::{
     MAX_SKIPPED, PassedRun, by_slot, number_in_queue, passed_runs,
 };
@@ -160,8 +161,4 @@ fn has_separate_rows(
 
 fn slots(width: usize) -> impl Iterator<Item = Slot> {
     (0..).map(Slot).take(width)
-}
-
-fn last_chunk(first: ChunkId, chunks: u32) -> ChunkId {
-    first.plus(u64::from(chunks) - 1)
 }

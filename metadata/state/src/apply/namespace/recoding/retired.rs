@@ -9,6 +9,7 @@
 
 use super::change_totals;
 use crate::apply::namespace::blobs::write_runs;
+use crate::apply::namespace::runs::last_chunk;
 use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
@@ -36,7 +37,7 @@ pub(super) fn retire(
     };
     let last_chunks = runs
         .iter()
-        .map(|run| run.first_chunk.plus(u64::from(run.chunks) - 1));
+        .map(|run| last_chunk(run.first_chunk, run.chunks));
     let row = RetiredBlobRow {
         of,
         revision,
