@@ -33,7 +33,23 @@ pub(crate) fn tables(run: &Run) -> String {
         table
     });
     let [plain, secure] = tables;
-    Table::join(&[plain, secure, floor_table(run)])
+    Table::join(&[plain, secure, floor_table(run), earlier_table(run)])
+}
+
+fn earlier_table(run: &Run) -> Table {
+    let mut table = Table::new(&["÷ the earlier build", "speed", "processor time"]);
+    for case in SCHEMES
+        .into_iter()
+        .flat_map(|(scheme, _)| measured(run, scheme))
+    {
+        if let Some(speed) = ratio(run, &case.id(), EARLIER) {
+            let costs = cpu(run, case, STRONGROOM).zip(cpu(run, case, EARLIER));
+            let figures = [Some(speed), costs.map(|(own, earlier)| own / earlier)];
+            let name = format!("{}, {}", title(case), case.scheme);
+            table.row(&name, figures.map(|figure| cell(figure, 2)));
+        }
+    }
+    table
 }
 
 fn floor_table(run: &Run) -> Table {
@@ -87,23 +103,12 @@ pub(crate) fn goals(run: &Run) -> Vec<Goal> {
         .into_iter()
         .flat_map(|(scheme, _)| Case::headlines(scheme));
     let speeds = cases.map(|(case, wanted)| speed_goal(run, case, wanted));
-    let reads = Case::headlines("http").filter(|(case, _)| !case.uploads());
-    let costs = reads.map(|(case, _)| Goal {
-        what: format!(
-            "{}: processor time ÷ the earlier build in one process",
-            title(case)
-        ),
-        bound: Bound::AtMost(if case.is_small() { 2.0 } else { 1.6 }),
-        value: cpu(run, case, STRONGROOM)
-            .zip(cpu(run, case, EARLIER))
-            .map(|(own, earlier)| own / earlier),
-    });
     let floors = Case::all().filter(Case::has_floor).map(|case| Goal {
         what: format!("{}: processor time ÷ the floor", title(case)),
         bound: Bound::AtMost(1.4),
         value: above_floor(run, case),
     });
-    speeds.chain(floors).chain(costs).collect()
+    speeds.chain(floors).collect()
 }
 
 fn speed_goal(run: &Run, case: Case, wanted: f64) -> Goal {

@@ -53,9 +53,9 @@ pub struct Options {
     only: Vec<String>,
     #[command(flatten)]
     programs: Given,
-    /// Also measure this `strongroom` in one process, to compare processor time
+    /// Also measure this `strongroom` as processes. May be given several times
     #[arg(long, value_name = "FILE")]
-    earlier: Option<PathBuf>,
+    earlier: Vec<PathBuf>,
     /// After each case, keep the first server under its load for so long, for a profiler
     #[arg(long, value_name = "SECONDS")]
     hold: Option<u64>,
@@ -218,19 +218,23 @@ fn start(
 ) -> Result<Vec<Server>> {
     let (cache_mib, secure) = (cache_mib(case), case.is_secure());
     let mut servers = Vec::new();
+    let audit = if secure { Audit::On } else { Audit::Off };
     if options.wants(STRONGROOM) {
-        let audit = if secure { Audit::On } else { Audit::Off };
         servers.push(Server::deployed(&programs.strongroom, cache_mib, audit)?);
     }
-    let own = options.wants(ONE_PROCESS).then_some(&programs.strongroom);
-    let earlier = options.earlier.as_ref().filter(|_| !secure);
-    for (name, program) in [(ONE_PROCESS, own), (EARLIER, earlier)] {
-        let Some(program) = program else { continue };
+    for (number, program) in (1..).zip(&options.earlier) {
+        let name = match number {
+            1 => EARLIER.to_owned(),
+            _ => format!("{EARLIER}-{number}"),
+        };
+        servers.push(Server::deployed_as(&name, program, cache_mib, audit)?);
+    }
+    if options.wants(ONE_PROCESS) {
         let cache_mib = cache_mib.to_string();
         let mut further = vec!["--read-cache-mib", &cache_mib];
         further.extend(secure.then_some("--audit"));
-        let mut server = Server::dev(program, &format!("bench-{name}"), &further)?;
-        server.name = name.into();
+        let mut server = Server::dev(&programs.strongroom, "bench-one-process", &further)?;
+        server.name = ONE_PROCESS.into();
         servers.push(server);
     }
     if options.wants(minio::NAME) {

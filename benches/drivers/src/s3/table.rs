@@ -80,7 +80,8 @@ pub(crate) fn chart(run: &Run) -> Result<String> {
 pub(crate) fn fastest_peer<'r>(run: &'r Run, case: &str) -> Option<(&'r str, f64)> {
     let peers = run.cases.get(case)?.keys().map(String::as_str);
     let peers = peers
-        .filter(|name| ![STRONGROOM, ONE_PROCESS, EARLIER, REFERENCE, FLOOR, DISK].contains(name));
+        .filter(|name| ![STRONGROOM, ONE_PROCESS, REFERENCE, FLOOR, DISK].contains(name))
+        .filter(|name| !name.starts_with(EARLIER));
     let speeds = peers.filter_map(|name| Some((name, run.speed(case, name)?.median)));
     speeds.max_by(|(_, one), (_, other)| one.total_cmp(other))
 }

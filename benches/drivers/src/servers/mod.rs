@@ -18,7 +18,7 @@ use xtask_tools::run;
 pub(crate) const STRONGROOM: &str = "strongroom";
 /// The same program as `strongroom dev`.
 pub(crate) const ONE_PROCESS: &str = "one-process";
-/// Another program as `strongroom dev`.
+/// Another program as processes. Further ones have a number after this name.
 pub(crate) const EARLIER: &str = "earlier";
 pub(crate) const REFERENCE: &str = "reference";
 /// The least work that large objects need.
@@ -63,15 +63,26 @@ impl Server {
 
     /// Three metadata servers, three storage servers with two disks each, and a gateway.
     pub(crate) fn deployed(program: &Path, cache_mib: u64, audit: Audit) -> Result<Self> {
+        Self::deployed_as(STRONGROOM, program, cache_mib, audit)
+    }
+
+    /// The same under another name.
+    pub(crate) fn deployed_as(
+        name: &str,
+        program: &Path,
+        cache_mib: u64,
+        audit: Audit,
+    ) -> Result<Self> {
         let metadata_keys: &[&str] = match audit {
             Audit::On => &["audit = true"],
             Audit::Off => &[],
         };
-        Self::deployed_with(program, cache_mib, metadata_keys)
+        Self::deployed_with(name, program, cache_mib, metadata_keys)
     }
 
     /// The same, with further lines in the configuration of the metadata servers.
     pub(crate) fn deployed_with(
+        name: &str,
         program: &Path,
         cache_mib: u64,
         metadata_keys: &'static [&'static str],
@@ -85,8 +96,10 @@ impl Server {
                 "s3_tls = \"127.0.0.1:0\"".into(),
             ],
         };
-        let cluster = Joined::start_laid_out(program.to_owned(), "bench-processes", layout)?;
+        let folder = format!("bench-processes-{name}");
+        let cluster = Joined::start_laid_out(program.to_owned(), &folder, layout)?;
         let mut server = Self::gateway(&cluster, cluster.credentials()?)?;
+        server.name = name.into();
         server.behind = Behind::Processes(Box::new(cluster));
         Ok(server)
     }
