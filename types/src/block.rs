@@ -13,7 +13,7 @@
 use crate::shard_key::ShardKey;
 use crate::size::ByteCount;
 use bytes::Bytes;
-use crc_fast::{CrcAlgorithm, Digest};
+use crc::{Algorithm, Crc};
 
 /// Plaintext bytes of a full segment.
 pub const SEGMENT_BYTES: usize = 64 << 10;
@@ -37,11 +37,11 @@ pub struct CorruptBlock {
 
 /// The checksum of one block.
 pub fn checksum(key: ShardKey, number: u32, block: &[u8]) -> [u8; CHECKSUM_BYTES] {
-    let mut digest = Digest::new(CrcAlgorithm::Crc64Nvme);
-    digest.update(&key.to_be_bytes());
-    digest.update(&number.to_be_bytes());
-    digest.update(block);
-    digest.finalize().to_be_bytes()
+    let mut crc = Crc::new(Algorithm::Crc64Nvme);
+    crc.update(&key.to_be_bytes());
+    crc.update(&number.to_be_bytes());
+    crc.update(block);
+    crc.value().to_be_bytes()
 }
 
 /// How many blocks a shard of `sealed` bytes has.
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn checksum_is_golden() {
         // The catalogue's check value says that this is CRC-64/NVME.
-        let check = crc_fast::checksum(CrcAlgorithm::Crc64Nvme, b"123456789");
+        let check = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc64Nvme, b"123456789");
         assert_eq!(check, 0xae8b_1486_0a79_9888);
         assert_eq!(
             u64::from_be_bytes(checksum(key(), 4, b"block")),

@@ -13,7 +13,7 @@
 //! byte, and no tag has to be kept. Nothing here is secret. Lengths are multiples of 1 MiB, and parts are equally long.
 
 use anyhow::{Context, Result, ensure};
-use crc_fast::CrcAlgorithm;
+use crc::{Algorithm, Crc};
 use disk::Buffer;
 use erasure::ErasureCoder;
 use s3_load::Object;
@@ -200,11 +200,8 @@ fn put(
             ErasureCoder::new("4+2".parse()?),
             Buffer::recycled(CODED_PIECE),
         );
-        let (mut md5, mut sha256, mut crc) = (
-            Md5::new(),
-            Sha256::new(),
-            crc_fast::Digest::new(CrcAlgorithm::Crc32IsoHdlc),
-        );
+        let (mut md5, mut sha256, mut crc) =
+            (Md5::new(), Sha256::new(), Crc::new(Algorithm::Crc32));
         for _ in count {
             let (data, parity) = coded.split_at_mut(PIECE);
             client.read_exact(data)?;
@@ -221,7 +218,7 @@ fn put(
             cipher.pass(&mut coded, TLS_RECORD);
             gateway.write_all(&coded)?;
         }
-        black_box((md5.finalize(), sha256.finalize(), crc.finalize()));
+        black_box((md5.finalize(), sha256.finalize(), crc.value()));
         Ok(())
     })
 }

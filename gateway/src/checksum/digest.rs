@@ -2,9 +2,8 @@
 
 use super::sha256::Sha256;
 use bytes::Bytes;
-use s3s::crypto::{
-    self, Checksum as _, Crc32, Crc32c, Crc64Nvme, Sha1, Sha512, XxHash3, XxHash64, XxHash128,
-};
+use crc::{Algorithm, Crc};
+use s3s::crypto::{self, Checksum as _, Sha1, Sha512, XxHash3, XxHash64, XxHash128};
 use seal::md5::{self, Md5};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 
@@ -21,19 +20,31 @@ struct ChecksumHasher {
     hasher: Box<dyn Hasher>,
 }
 
-/// Any algorithm of s3s.
 trait Hasher: Send {
     fn update(&mut self, bytes: &[u8]);
     fn finish(self: Box<Self>) -> Vec<u8>;
 }
 
-impl<T: s3s::crypto::Checksum + Send> Hasher for T {
+/// Any algorithm of s3s.
+struct OfS3s<T>(T);
+
+impl<T: crypto::Checksum + Send> Hasher for OfS3s<T> {
     fn update(&mut self, bytes: &[u8]) {
-        s3s::crypto::Checksum::update(self, bytes);
+        self.0.update(bytes);
     }
 
     fn finish(self: Box<Self>) -> Vec<u8> {
-        self.finalize().as_ref().to_vec()
+        self.0.finalize().as_ref().to_vec()
+    }
+}
+
+impl Hasher for Crc {
+    fn update(&mut self, bytes: &[u8]) {
+        Self::update(self, bytes);
+    }
+
+    fn finish(self: Box<Self>) -> Vec<u8> {
+        self.to_be_bytes()
     }
 }
 
@@ -132,16 +143,16 @@ pub(crate) fn md5_of_each(bodies: &[&[u8]]) -> Vec<[u8; 16]> {
 impl ChecksumHasher {
     fn new(algorithm: ChecksumAlgorithm) -> Self {
         let hasher: Box<dyn Hasher> = match algorithm {
-            ChecksumAlgorithm::Crc32 => Box::new(Crc32::new()),
-            ChecksumAlgorithm::Crc32c => Box::new(Crc32c::new()),
-            ChecksumAlgorithm::Sha1 => Box::new(Sha1::new()),
-            ChecksumAlgorithm::Sha256 => Box::new(Sha256::new()),
-            ChecksumAlgorithm::Sha512 => Box::new(Sha512::new()),
-            ChecksumAlgorithm::Md5 => Box::new(crypto::Md5::new()),
-            ChecksumAlgorithm::XxHash64 => Box::new(XxHash64::new()),
-            ChecksumAlgorithm::XxHash3 => Box::new(XxHash3::new()),
-            ChecksumAlgorithm::XxHash128 => Box::new(XxHash128::new()),
-            _ => Box::new(Crc64Nvme::new()),
+            ChecksumAlgorithm::Crc32 => Box::new(Crc::new(Algorithm::Crc32)),
+            ChecksumAlgorithm::Crc32c => Box::new(Crc::new(Algorithm::Crc32c)),
+            ChecksumAlgorithm::Sha1 => Box::new(OfS3s(Sha1::new())),
+            ChecksumAlgorithm::Sha256 => Box::new(OfS3s(Sha256::new())),
+            ChecksumAlgorithm::Sha512 => Box::new(OfS3s(Sha512::new())),
+            ChecksumAlgorithm::Md5 => Box::new(OfS3s(crypto::Md5::new())),
+            ChecksumAlgorithm::XxHash64 => Box::new(OfS3s(XxHash64::new())),
+            ChecksumAlgorithm::XxHash3 => Box::new(OfS3s(XxHash3::new())),
+            ChecksumAlgorithm::XxHash128 => Box::new(OfS3s(XxHash128::new())),
+            _ => Box::new(Crc::new(Algorithm::Crc64Nvme)),
         };
         Self { algorithm, hasher }
     }
