@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! memory.rs    how much memory the process may use
+//! permits.rs   limits shortcuts that use more memory
 //! striped.rs   one value for every few cores, where all cores would wait for one lock
 //! usage.rs     how busy processors and network interfaces are
 //! ```
@@ -10,9 +11,11 @@
 //! so a test can run the limits of a large one. docs/design/large-machines.md lists the limits.
 
 mod memory;
+mod permits;
 mod striped;
 mod usage;
 
+pub use permits::{Permit, Permits};
 pub use striped::{Stripe, Striped};
 pub use usage::{Busy, Usage};
 

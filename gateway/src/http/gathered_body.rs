@@ -7,12 +7,11 @@
 
 use bytes::{Buf, Bytes};
 use http_body::{Body, Frame, SizeHint};
-use machine::Machine;
+use machine::{Machine, Permit, Permits};
 use std::collections::VecDeque;
 use std::io::IoSlice;
 use std::pin::Pin;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 
 /// A write ends with the piece that reaches this length.
@@ -20,33 +19,16 @@ const WRITE_BYTES: usize = 512 << 10;
 /// Most pieces of a write. hyper passes 64 to the kernel.
 const WRITE_PIECES: usize = 60;
 
-/// The free permits for writes of several pieces: 64 MiB in all on the smallest machine.
-static LARGE_WRITES: LazyLock<AtomicUsize> =
-    LazyLock::new(|| AtomicUsize::new(Machine::this().scaled(128)));
-
-/// One such write. Nobody waits for a permit, so a counter is enough.
-struct Permit(&'static AtomicUsize);
-
-impl Permit {
-    fn take(free: &'static AtomicUsize) -> Option<Self> {
-        free.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(1))
-            .ok()?;
-        Some(Self(free))
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.0.fetch_add(1, Relaxed);
-    }
-}
+/// Writes of several pieces: 64 MiB in all on the smallest machine.
+static LARGE_WRITES: LazyLock<Permits> =
+    LazyLock::new(|| Permits::new(Machine::this().scaled(128)));
 
 type NextFrame<E> = Option<Result<Frame<Bytes>, E>>;
 
 /// A body whose frames are all pieces of `B` that were ready.
 pub(crate) struct GatheredBody<B: Body> {
     inner: B,
-    permits: &'static AtomicUsize,
+    permits: &'static Permits,
     /// What came after the pieces of the last frame, and was no piece: an error, trailers or the end.
     after: Option<NextFrame<B::Error>>,
 }
@@ -74,7 +56,7 @@ impl<B: Body<Data = Bytes> + Unpin> GatheredBody<B> {
         if pieces.first.is_empty() || self.inner.is_end_stream() {
             return pieces;
         }
-        let Some(permit) = Permit::take(self.permits) else {
+        let Some(permit) = self.permits.take() else {
             return pieces;
         };
         while pieces.remaining < WRITE_BYTES
@@ -210,7 +192,7 @@ mod tests {
     }
 
     /// All frames, which are kept as a client that stands still would have it; and whether the body failed.
-    fn frames(steps: &[Step], permits: &'static AtomicUsize) -> (Vec<Pieces>, bool) {
+    fn frames(steps: &[Step], permits: &'static Permits) -> (Vec<Pieces>, bool) {
         let inner = Scripted(steps.iter().copied().collect(), 0);
         let mut body = GatheredBody {
             permits,
@@ -231,7 +213,7 @@ mod tests {
     #[test]
     fn ready_pieces_share_a_write() {
         use Step::{Fail, Piece, Wait};
-        static PERMITS: AtomicUsize = AtomicUsize::new(2);
+        static PERMITS: Permits = Permits::new(2);
         for (steps, lengths, fails) in [
             (
                 &[Piece(1), Piece(0), Piece(2), Wait, Piece(4)][..],
@@ -250,13 +232,13 @@ mod tests {
             let found: Vec<usize> = frames.iter().map(Buf::remaining).collect();
             assert_eq!((&found[..], failed), (lengths, fails));
         }
-        assert_eq!(PERMITS.load(Relaxed), 2);
+        assert_eq!(PERMITS.free(), 2);
     }
 
     /// The bytes are the same, however much of them each call to the socket takes.
     #[test]
     fn short_writes_lose_nothing() {
-        static PERMITS: AtomicUsize = AtomicUsize::new(1);
+        static PERMITS: Permits = Permits::new(1);
         for taken in 1..=7 {
             let mut pieces = frames(&[2, 1, 3].map(Step::Piece), &PERMITS).0.remove(0);
             let mut sent: Vec<u8> = Vec::new();
