@@ -146,6 +146,21 @@ impl SegmentOpener {
         let id = SegmentId { blob, index, last };
         self.opener.open_into(&id.associated(), sealed, plain)
     }
+
+    /// Turns a sealed segment into `nonce ‖ plaintext ‖ tag`, without a copy.
+    ///
+    /// # Errors
+    /// When it is not that segment of that blob as it was sealed. Zeros are then in place of the text.
+    pub fn open_in_place(
+        &self,
+        index: u64,
+        last: LastSegment,
+        sealed: &mut [u8],
+    ) -> Result<(), OpenError> {
+        let blob = self.blob;
+        let id = SegmentId { blob, index, last };
+        self.opener.open_in_place(&id.associated(), sealed)
+    }
 }
 
 /// Seals a single segment, such as that of an inline object. For several, keep a [`SegmentSealer`].

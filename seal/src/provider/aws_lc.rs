@@ -67,4 +67,17 @@ impl Opener for AwsLcOpener {
                 OpenError::Refused
             })
     }
+
+    fn open_in_place(&self, associated: &[u8], sealed: &mut [u8]) -> Result<(), OpenError> {
+        Room::open(sealed, |room| {
+            let nonce = Nonce::assume_unique_for_key(*room.nonce);
+            let opened = self.0.open_in_place_separate_tag(
+                nonce,
+                Aad::from(associated),
+                room.tag,
+                room.text,
+            );
+            opened.is_ok()
+        })
+    }
 }

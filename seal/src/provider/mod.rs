@@ -106,6 +106,12 @@ pub trait Opener: Send + Sync {
         plain: &mut [u8],
     ) -> Result<(), OpenError>;
 
+    /// Turns `nonce ‖ ciphertext ‖ tag` into `nonce ‖ plaintext ‖ tag`.
+    ///
+    /// # Errors
+    /// When it does not open. Zeros are then in place of the text.
+    fn open_in_place(&self, associated: &[u8], sealed: &mut [u8]) -> Result<(), OpenError>;
+
     /// Opens into new memory.
     ///
     /// # Errors
@@ -183,7 +189,7 @@ pub fn plain_length(sealed: &[u8]) -> Result<usize, OpenError> {
         })
 }
 
-/// The parts of a buffer that is being sealed.
+/// The parts of a buffer that is sealed or opened in place.
 struct Room<'a> {
     nonce: &'a mut [u8; NONCE_BYTES],
     text: &'a mut [u8],
@@ -195,6 +201,17 @@ impl<'a> Room<'a> {
         let (nonce, rest) = room.split_first_chunk_mut().expect("room for a nonce");
         let (text, tag) = rest.split_last_chunk_mut().expect("room for a tag");
         Self { nonce, text, tag }
+    }
+
+    /// Opens sealed data with `open`, which says whether the tag matches. If not, no unproven plaintext is left.
+    fn open(sealed: &mut [u8], open: impl FnOnce(&mut Room<'_>) -> bool) -> Result<(), OpenError> {
+        plain_length(sealed)?;
+        let mut room = Room::of(sealed);
+        if open(&mut room) {
+            return Ok(());
+        }
+        room.text.fill(0);
+        Err(OpenError::Refused)
     }
 }
 

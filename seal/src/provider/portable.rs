@@ -52,4 +52,14 @@ impl Opener for PortableKey {
                 OpenError::Refused
             })
     }
+
+    fn open_in_place(&self, associated: &[u8], sealed: &mut [u8]) -> Result<(), OpenError> {
+        Room::open(sealed, |room| {
+            let (nonce, tag) = ((&*room.nonce).into(), (&*room.tag).into());
+            let text = InOutBuf::from(&mut *room.text);
+            self.0
+                .decrypt_inout_detached(nonce, associated, text, tag)
+                .is_ok()
+        })
+    }
 }

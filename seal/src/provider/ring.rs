@@ -1,8 +1,8 @@
 //! The `ring` crate: twice as fast as AWS-LC on processors with VAES that lack AVX-512.
 //!
-//! It works in place only, so opening copies the sealed bytes first.
+//! It works in place only, so opening into other memory copies the sealed bytes first.
 
-use super::{OpenError, Opener, Provider, RawKey, Room, Sealer, split};
+use super::{NONCE_BYTES, OpenError, Opener, Provider, RawKey, Room, Sealer, TAG_BYTES, split};
 use ::ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, Tag, UnboundKey};
 
 #[derive(Debug)]
@@ -29,6 +29,21 @@ impl RingKey {
         let key = UnboundKey::new(&AES_256_GCM, key).expect("a key of 256 bits");
         Self(LessSafeKey::new(key))
     }
+
+    /// Returns whether the tag matches.
+    fn open_text(
+        &self,
+        associated: &[u8],
+        nonce: &[u8; NONCE_BYTES],
+        text: &mut [u8],
+        tag: &[u8; TAG_BYTES],
+    ) -> bool {
+        let (nonce, tag) = (Nonce::assume_unique_for_key(*nonce), Tag::from(*tag));
+        let opened =
+            self.0
+                .open_in_place_separate_tag(nonce, Aad::from(associated), tag, text, 0..);
+        opened.is_ok()
+    }
 }
 
 impl Sealer for RingKey {
@@ -53,17 +68,16 @@ impl Opener for RingKey {
     ) -> Result<(), OpenError> {
         let parts = split(sealed)?;
         plain.copy_from_slice(parts.ciphertext);
-        let (nonce, tag) = (
-            Nonce::assume_unique_for_key(*parts.nonce),
-            Tag::from(*parts.tag),
-        );
-        let opened =
-            self.0
-                .open_in_place_separate_tag(nonce, Aad::from(associated), tag, plain, 0..);
-        if opened.is_ok() {
+        if self.open_text(associated, parts.nonce, plain, parts.tag) {
             return Ok(());
         }
         plain.fill(0);
         Err(OpenError::Refused)
+    }
+
+    fn open_in_place(&self, associated: &[u8], sealed: &mut [u8]) -> Result<(), OpenError> {
+        Room::open(sealed, |room| {
+            self.open_text(associated, room.nonce, room.text, room.tag)
+        })
     }
 }

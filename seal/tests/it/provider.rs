@@ -3,6 +3,7 @@
 use crate::{damaged, providers};
 use proptest::prelude::*;
 use seal::OpenError;
+use seal::provider::NONCE_BYTES;
 use std::collections::HashSet;
 use types::block::SEAL_OVERHEAD;
 
@@ -56,6 +57,9 @@ proptest! {
             for opening in providers() {
                 let opened = opening.open(&key, &associated, sealed);
                 prop_assert_eq!(opened.as_ref(), Ok(&plain));
+                let mut in_place = sealed.to_vec();
+                opening.opener(&key).open_in_place(&associated, &mut in_place).unwrap();
+                prop_assert_eq!(&in_place[NONCE_BYTES..][..plain.len()], &plain);
 
                 let mut other_key = key;
                 other_key[at.index(32)] ^= 1 << bit;
@@ -80,11 +84,23 @@ fn a_refusal_leaves_zeros() {
         let last = sealed.len() - 1;
         sealed[last] ^= 1;
         let mut plain = [7; 1000];
-        let refused = provider
-            .opener(&[1; 32])
-            .open_into(b"", &sealed, &mut plain);
+        let opener = provider.opener(&[1; 32]);
+        let refused = opener.open_into(b"", &sealed, &mut plain);
         assert_eq!(refused, Err(OpenError::Refused));
         assert_eq!(plain, [0; 1000], "{}", provider.name());
+
+        assert_eq!(
+            opener.open_in_place(b"", &mut sealed),
+            Err(OpenError::Refused)
+        );
+        assert_eq!(
+            sealed[NONCE_BYTES..][..1000],
+            [0; 1000],
+            "{}",
+            provider.name()
+        );
+        let short = opener.open_in_place(b"", &mut sealed[..27]);
+        assert_eq!(short, Err(OpenError::Short { length: 27 }));
     }
 }
 
