@@ -22,6 +22,13 @@ static SEGMENT_POOLS: LazyLock<Striped<BufferPool>> =
 /// Idle buffers for chunks on their way to disks: for every two cores, a chunk of the usual profile for each of 16 uploads.
 static CHUNK_POOL: LazyLock<BufferPool> =
     LazyLock::new(|| BufferPool::new(Machine::this().scaled(100 << 20)));
+/// Plaintext begins this far into its buffer. The allocator begins large buffers at a page, and rustls copies plaintext to
+/// the sixth byte of one. AMD's Zen 3 copies 15 times slower if the target is 1 to 31 bytes further into its page than the
+/// source, with a C library that uses `rep movsb` there, such as glibc 2.36.
+const PLAINTEXT_OFFSET: usize = 2048;
+/// A shorter plaintext has no such offset.
+const MIN_OFFSET_PLAINTEXT_BYTES: usize = 4 * PLAINTEXT_OFFSET;
+const SEGMENT_BUFFER_BYTES: usize = PLAINTEXT_OFFSET + SEGMENT_BYTES;
 /// Smaller buffers are not worth keeping.
 const MIN_POOLED_CHUNK_BYTES: usize = 1 << 20;
 
@@ -86,19 +93,33 @@ impl PooledBuffers {
 }
 
 /// A buffer for the plaintext of one segment.
-pub(crate) struct SegmentBuffer(Vec<u8>, Stripe);
+pub(crate) struct SegmentBuffer {
+    bytes: Vec<u8>,
+    offset: usize,
+    /// The pool that it returns to. A short segment has none.
+    stripe: Option<Stripe>,
+}
 
 impl SegmentBuffer {
-    /// A buffer with the bytes of an earlier segment. The caller overwrites all of them.
-    pub(crate) fn take_uncleared() -> Self {
-        let stripe = SEGMENT_POOLS.of_thread();
-        let recycled = SEGMENT_POOLS[stripe].take(SEGMENT_BYTES, usize::MAX);
-        Self(recycled.unwrap_or_else(|| vec![0; SEGMENT_BYTES]), stripe)
+    /// A buffer that may have the bytes of an earlier segment. The caller overwrites all of them.
+    pub(crate) fn uncleared(length: usize) -> Self {
+        let offset = match length {
+            MIN_OFFSET_PLAINTEXT_BYTES.. => PLAINTEXT_OFFSET,
+            _ => 0,
+        };
+        let stripe = (length == SEGMENT_BYTES).then(|| SEGMENT_POOLS.of_thread());
+        let recycled =
+            stripe.and_then(|it| SEGMENT_POOLS[it].take(SEGMENT_BUFFER_BYTES, usize::MAX));
+        Self {
+            bytes: recycled.unwrap_or_else(|| vec![0; offset + length]),
+            offset,
+            stripe,
+        }
     }
 
     /// For the segment to be decrypted into.
     pub(crate) fn as_mut_slice(&mut self) -> &mut [u8] {
-        &mut self.0
+        &mut self.bytes[self.offset..]
     }
 
     /// Hands it on without copying. The buffer returns to the pool when the last reference is dropped.
@@ -109,13 +130,15 @@ impl SegmentBuffer {
 
 impl AsRef<[u8]> for SegmentBuffer {
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        &self.bytes[self.offset..]
     }
 }
 
 impl Drop for SegmentBuffer {
     fn drop(&mut self) {
-        SEGMENT_POOLS[self.1].keep(std::mem::take(&mut self.0));
+        if let Some(stripe) = self.stripe {
+            SEGMENT_POOLS[stripe].keep(std::mem::take(&mut self.bytes));
+        }
     }
 }
 
@@ -191,7 +214,7 @@ mod tests {
         let mut held = Vec::new();
         for number in 0..3 * most {
             let byte = u8::try_from(number % 251).unwrap();
-            let mut segment = SegmentBuffer::take_uncleared();
+            let mut segment = SegmentBuffer::uncleared(SEGMENT_BYTES);
             segment.as_mut_slice().fill(byte);
             let bytes = segment.freeze();
             assert_eq!(bytes.len(), SEGMENT_BYTES);

@@ -7,6 +7,7 @@ use crate::context::ClientContext;
 use crate::nodes::disk_health::DiskUse;
 use crate::nodes::disk_queue::DiskRequest;
 use crate::nodes::latency::{MIN_SLOW_AFTER, SILENT_AFTER};
+use crate::read::blocks::Blocks;
 use crate::read::plan::ChunkLocation;
 use crate::read::source_choice::{Source, rank};
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use types::DiskId;
-use types::block::{self, FRAMED_BLOCK_BYTES};
+use types::block::{self, CHECKSUM_BYTES, FRAMED_BLOCK_BYTES};
 use types::placement::{Group, Slot};
 use types::shard::ShardKey;
 use types::wire::shard_store::{ReadError, ReadShard};
@@ -99,7 +100,7 @@ impl<'a> ChunkReader<'a> {
         &self,
         request: &ShardRequest<'_>,
         check: BlockCheck,
-    ) -> Option<Vec<Bytes>> {
+    ) -> Option<Blocks> {
         let number = |value: usize| u32::try_from(value).expect("a shard has few blocks");
         let (shard, rows) = (request.shard, request.rows.clone());
         let (disk, key) = (self.disk(shard), self.key(shard));
@@ -131,16 +132,14 @@ impl<'a> ChunkReader<'a> {
         if request.disk.shows_slow_disk(self.group) {
             self.avoid(shard);
         }
-        let blocks = match check {
-            BlockCheck::Tag => block::strip_checksums(&framed),
-            BlockCheck::Checksum => block::verify_and_strip(key, read.first_block, &framed)
-                .inspect_err(
-                    |error| tracing::warn!(%disk, %error, "blocks were damaged on their way from the disk"),
-                )
-                .ok()?,
-        };
-        let expected = rows.map(|row| self.chunk.layout.block_length(shard, row));
-        blocks.iter().map(Bytes::len).eq(expected).then_some(blocks)
+        if check == BlockCheck::Checksum {
+            let checked = block::check(key, read.first_block, &framed);
+            let warn = |error: &_| tracing::warn!(%disk, %error, "blocks were damaged on their way from the disk");
+            checked.inspect_err(warn).ok()?;
+        }
+        let expected = rows.map(|row| self.chunk.layout.block_length(shard, row) + CHECKSUM_BYTES);
+        let lengths = framed.chunks(FRAMED_BLOCK_BYTES).map(<[u8]>::len);
+        lengths.eq(expected).then_some(Blocks::Framed(framed))
     }
 
     /// The shards that have blocks in these rows, best first. With `balanced`, disks with less to do are better.
@@ -198,7 +197,7 @@ impl<'a> ChunkReader<'a> {
                     awaited.retain(|request| request.shard != shard);
                     hedged.retain(|request: &Arc<ShardRequest<'_>>| request.shard != shard);
                     available += usize::from(blocks.is_some());
-                    shards[shard] = blocks;
+                    shards[shard] = blocks.map(|blocks| blocks.separate().into());
                 }
                 at = self.wait_to_hedge(&awaited, 1), if sources.len() > 0 => hedged.push(awaited.remove(at)),
             }

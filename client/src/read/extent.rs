@@ -8,10 +8,11 @@ use bytes::Bytes;
 use erasure::{BlobLayout, ErasureCoder};
 use seal::OpenError;
 use seal::binding::BindingKey;
+use seal::provider::plain_length;
 use seal::segment::SegmentOpener;
 use std::ops::Range;
 use std::sync::Arc;
-use types::block::{SEALED_SEGMENT_BYTES, SEGMENT_BYTES};
+use types::block::SEGMENT_BYTES;
 use types::manifest::{BlobLocation, ChunkRun, LocatedExtent};
 use types::profile::Profile;
 use types::size::{ByteCount, ByteOffset};
@@ -173,15 +174,16 @@ impl Extent {
     /// Decrypts a segment. Its tag is checked first.
     pub(crate) fn open(&self, segment: u64, sealed: &[u8]) -> Result<Bytes, OpenError> {
         let last = self.layout.is_last(segment).into();
-        let plain = if sealed.len() == SEALED_SEGMENT_BYTES {
-            let mut plain = SegmentBuffer::take_uncleared();
-            self.opener
-                .open_into(segment, last, sealed, plain.as_mut_slice())?;
-            plain.freeze()
-        } else {
-            self.opener.open(segment, last, sealed)?
-        };
-        Ok(plain)
+        let mut plain = SegmentBuffer::uncleared(plain_length(sealed)?);
+        self.opener
+            .open_into(segment, last, sealed, plain.as_mut_slice())?;
+        Ok(plain.freeze())
+    }
+
+    /// The same without a copy, as [`SegmentOpener::open_in_place`].
+    pub(crate) fn open_in_place(&self, segment: u64, sealed: &mut [u8]) -> Result<(), OpenError> {
+        let last = self.layout.is_last(segment).into();
+        self.opener.open_in_place(segment, last, sealed)
     }
 
     /// The requested bytes of a decrypted segment.

@@ -9,10 +9,10 @@
 use crate::context::ClientContext;
 use crate::error::GetError;
 use crate::nodes::disk_health::DiskUse;
+use crate::read::blocks::Blocks;
 use crate::read::chunk_reader::{BlockCheck, ChunkReader, NotEnoughShards};
 use crate::read::extent::Extent;
 use crate::read::plan::{ChunkLocation, ShardRead};
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::collections::VecDeque;
 use std::future::{Future, ready};
@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 use types::block::FRAMED_BLOCK_BYTES;
 
 /// Blocks, or why they could not be read.
-type FetchResult = Result<Result<VecDeque<Bytes>, NotEnoughShards>, GetError>;
+type FetchResult = Result<Result<Blocks, NotEnoughShards>, GetError>;
 
 /// The source that answered first, while the other was still awaited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,14 +33,14 @@ enum RaceWinner {
 /// Waits for the direct read and the rebuild, and returns the result of whichever succeeds first. Names the winner if
 /// the other one was still running. If both fail, returns the error of the rebuild.
 async fn race(
-    direct: impl Future<Output = Option<Vec<Bytes>>>,
+    direct: impl Future<Output = Option<Blocks>>,
     rebuild: impl Future<Output = FetchResult>,
 ) -> (FetchResult, Option<RaceWinner>) {
     let (mut direct, mut rebuild) = (pin!(direct), pin!(rebuild));
     let failed = tokio::select! {
         biased;
         blocks = &mut direct => match blocks {
-            Some(blocks) => return (Ok(Ok(blocks.into())), Some(RaceWinner::Direct)),
+            Some(blocks) => return (Ok(Ok(blocks)), Some(RaceWinner::Direct)),
             None => return (rebuild.await, None),
         },
         fetched = &mut rebuild => match fetched {
@@ -49,7 +49,7 @@ async fn race(
         },
     };
     match direct.await {
-        Some(blocks) => (Ok(Ok(blocks.into())), Some(RaceWinner::Direct)),
+        Some(blocks) => (Ok(Ok(blocks)), Some(RaceWinner::Direct)),
         None => (failed, None),
     }
 }
@@ -70,7 +70,7 @@ pub(crate) async fn fetch_blocks(
     extent: &Extent,
     read: &ShardRead,
     way: ReadPath,
-) -> Result<VecDeque<Bytes>, GetError> {
+) -> Result<Blocks, GetError> {
     let chunk = extent.chunk(read.chunk)?;
     let key = read.cache_key(&chunk);
     let claim = loop {
@@ -81,22 +81,23 @@ pub(crate) async fn fetch_blocks(
         // The claim comes first: a read is in the cache before its claim ends.
         let running = match context.reads_in_flight.claim(key) {
             Ok(claim) => match context.read_cache.get(&key) {
-                Some(blocks) => return Ok(blocks),
+                Some(blocks) => return Ok(blocks.into()),
                 None => break Some(claim),
             },
             Err(running) => running,
         };
         match timeout(context.config.shard_timeout, running).await {
-            Ok(Ok(blocks)) => return Ok(blocks),
+            Ok(Ok(blocks)) => return Ok(blocks.into()),
             Ok(Err(_)) => {}
             Err(_) => break None,
         }
     };
     context.read_cache.record_miss();
     let blocks = fetch_from_disks(context, &chunk, read, way).await?;
-    context.read_cache.insert(key, &blocks);
+    let shared = blocks.separate();
+    context.read_cache.insert(key, &shared);
     if let Some(claim) = claim {
-        claim.deliver(&blocks);
+        claim.deliver(&shared);
     }
     Ok(blocks)
 }
@@ -107,7 +108,7 @@ pub(super) async fn fetch_from_disks(
     chunk: &ChunkLocation<'_>,
     read: &ShardRead,
     way: ReadPath,
-) -> Result<VecDeque<Bytes>, GetError> {
+) -> Result<Blocks, GetError> {
     let needed = chunk.layout.profile().data_shards();
     let mut table = context.groups.table();
     let mut available = 0;
@@ -137,7 +138,7 @@ async fn read_without(reader: &ChunkReader<'_>, read: &ShardRead, suspect: usize
     if suspect != read.shard
         && let Some(blocks) = reader.read(&request, BlockCheck::Tag).await
     {
-        return Ok(Ok(blocks.into()));
+        return Ok(Ok(blocks));
     }
     rebuild(reader, read, Some(suspect)).await
 }
@@ -151,7 +152,7 @@ async fn direct_first(reader: &ChunkReader<'_>, read: &ShardRead) -> FetchResult
         tokio::select! {
             biased;
             blocks = &mut direct => return match blocks {
-                Some(blocks) => Ok(Ok(blocks.into())),
+                Some(blocks) => Ok(Ok(blocks)),
                 None => rebuild(reader, read, None).await,
             },
             _ = reader.wait_to_hedge(std::slice::from_ref(&request), others) => {}
@@ -213,6 +214,6 @@ fn rebuild<'a>(
             }
         }
         tracing::debug!(shard = %reader.key(read.shard), "rebuilt a range");
-        Ok(Ok(blocks))
+        Ok(Ok(blocks.into()))
     })
 }

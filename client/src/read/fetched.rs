@@ -3,6 +3,7 @@
 use crate::budget::Reservation;
 use crate::context::ClientContext;
 use crate::error::{GetError, SlowDownCause};
+use crate::read::blocks::{Blocks, Segments};
 use crate::read::extent::{Extent, ExtentSource};
 use crate::read::fetch::{ReadPath, fetch_blocks};
 use crate::read::plan::ShardRead;
@@ -14,7 +15,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Reads with at least so many blocks are decrypted in their own tasks.
+/// Reads with at least so many blocks are decrypted in their own tasks, even if that needs a copy.
 pub(super) const DECRYPT_AHEAD_BLOCKS: usize = 8;
 
 /// A finished read, and the memory that its bytes use.
@@ -38,7 +39,7 @@ pub(super) async fn execute_read(
     memory: Reservation,
 ) -> Result<FetchedRead, GetError> {
     let blocks = fetch_blocks(&context, &extent, &read, ReadPath::DirectOrRebuilt).await?;
-    Ok(FetchedRead::new(extent, read, blocks, memory).decrypt_ahead())
+    Ok(FetchedRead::decrypted_ahead(extent, read, blocks, memory))
 }
 
 /// The same for each read of a stripe, with its part of the memory.
@@ -54,7 +55,12 @@ pub(super) async fn execute_stripe(
         .zip(stripe.fetch(&context, &extent).await);
     let finish = |(read, blocks): (&ShardRead, Result<_, GetError>)| {
         let memory = memory.split(read.bytes());
-        Ok(FetchedRead::new(Arc::clone(&extent), *read, blocks?, memory).decrypt_ahead())
+        Ok(FetchedRead::decrypted_ahead(
+            Arc::clone(&extent),
+            *read,
+            blocks?,
+            memory,
+        ))
     };
     fetched.map(finish).collect()
 }
@@ -76,20 +82,28 @@ impl FetchedRead {
         }
     }
 
-    /// Decrypts its blocks, up to one that is damaged. That one is rebuilt when it is needed.
-    fn decrypt_ahead(mut self) -> Self {
-        if self.blocks.len() < DECRYPT_AHEAD_BLOCKS {
-            return self;
-        }
-        let mut segment = self.read.first_segment;
-        while let Some(sealed) = self.blocks.front()
-            && let Ok(plain) = self.extent.open(segment, sealed)
+    /// Decrypts the blocks up to one that is damaged. That one is rebuilt when it is needed.
+    fn decrypted_ahead(
+        extent: Arc<Extent>,
+        read: ShardRead,
+        blocks: Blocks,
+        memory: Reservation,
+    ) -> Self {
+        let Segments {
+            mut decrypted,
+            mut encrypted,
+        } = blocks.open_in_place(&extent, read.first_segment);
+        while read.blocks >= DECRYPT_AHEAD_BLOCKS
+            && let Some(sealed) = encrypted.front()
+            && let Ok(plain) = extent.open(read.first_segment + decrypted.len() as u64, sealed)
         {
-            self.decrypted.push_back(plain);
-            self.blocks.pop_front();
-            segment += 1;
+            decrypted.push_back(plain);
+            encrypted.pop_front();
         }
-        self
+        Self {
+            decrypted,
+            ..Self::new(extent, read, encrypted, memory)
+        }
     }
 
     /// The plaintext of its first segment. `None` if all were returned.
@@ -146,7 +160,11 @@ async fn recover_segment(
     let mut first_error = None;
     for suspect in (read.shard..shards).chain(0..read.shard) {
         let error = match fetch_blocks(&context, &extent, &read, ReadPath::Without(suspect)).await {
-            Ok(blocks) => match blocks.front().map(|sealed| extent.open(segment, sealed)) {
+            Ok(blocks) => match blocks
+                .separate()
+                .front()
+                .map(|sealed| extent.open(segment, sealed))
+            {
                 Some(Ok(plain)) => return Ok(plain),
                 _ => GetError::Damaged { segment },
             },

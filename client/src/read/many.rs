@@ -388,7 +388,9 @@ impl MergedRead {
     /// Reads its blocks from disks, and decrypts them.
     async fn fetch(&self, context: &Arc<ClientContext>) -> Result<Vec<Piece>, GetError> {
         let (extent, path) = (&self.users[0].extent, ReadPath::DirectOrRebuilt);
-        let blocks = fetch_blocks(context, extent, &self.read, path).await?;
+        let blocks = fetch_blocks(context, extent, &self.read, path)
+            .await?
+            .separate();
         let mut pieces = Vec::with_capacity(self.users.len());
         self.open(context, blocks, &mut pieces).await?;
         Ok(pieces)

@@ -10,6 +10,7 @@
 //! No plaintext is returned before its segment's tag was checked. `sealed_blob` reads for recoding, and opens nothing.
 
 mod availability;
+mod blocks;
 mod chunk_reader;
 pub(crate) mod download;
 mod extent;

@@ -90,7 +90,7 @@ impl<'a> SealedBlobReader<'a> {
         for way in [ReadPath::DirectOrRebuilt].into_iter().chain(suspects) {
             let blocks = match fetch_from_disks(self.context, &chunk, read, way).await {
                 Err(GetError::Unavailable { .. }) if way != ReadPath::DirectOrRebuilt => continue,
-                blocks => blocks?,
+                blocks => blocks?.separate(),
             };
             let mut hasher = blake3::Hasher::new();
             for block in &blocks {

@@ -13,6 +13,7 @@ use crate::cache::in_flight::Claim;
 use crate::context::ClientContext;
 use crate::error::GetError;
 use crate::nodes::disk_health::DiskUse;
+use crate::read::blocks::Blocks;
 use crate::read::chunk_reader::ChunkReader;
 use crate::read::extent::Extent;
 use crate::read::fetch::{ReadPath, fetch_blocks};
@@ -80,9 +81,9 @@ impl Stripe {
         &self,
         context: &ClientContext,
         extent: &Extent,
-    ) -> Vec<Result<VecDeque<Bytes>, GetError>> {
+    ) -> Vec<Result<Blocks, GetError>> {
         if let Some(blocks) = self.fetch_together(context, extent).await {
-            return blocks.into_iter().map(Ok).collect();
+            return blocks.into_iter().map(|it| Ok(it.into())).collect();
         }
         let alone = |read| fetch_blocks(context, extent, read, ReadPath::DirectOrRebuilt);
         join_all(self.0.iter().map(alone)).await

@@ -82,6 +82,16 @@ async fn data_is_read_again_without_disks() {
     }
 }
 
+/// Without a read cache, blocks are decrypted where they arrived. A damaged one between them is rebuilt.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_block_within_a_read_is_rebuilt() {
+    let (world, objects) = filled("4+2", config()).await;
+    for disk in 1..=6 {
+        world.disks.fault(disk, Fault::FlipsSecond);
+    }
+    reads_back(&world, &objects, "the second block of each read is damaged").await;
+}
+
 /// With any one or two of six disks lost, in any way, every object and range is returned exactly.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_two_disks_may_be_lost() {

@@ -33,6 +33,8 @@ pub(crate) enum Fault {
     Corrupt,
     /// It returns damaged blocks, whose checksums do not match.
     Flips,
+    /// The same for the second block of each read alone.
+    FlipsSecond,
     /// It returns wrong blocks with matching checksums.
     Lies,
     /// It fails all reads.
@@ -200,7 +202,13 @@ impl State {
                 block::frame(key, block, &flipped(&sealed), &mut lie);
                 lie.into()
             }
-            _ => framed,
+            Some(Fault::FlipsSecond) if request.blocks > 1 => {
+                let mut bytes = framed.to_vec();
+                bytes[FRAMED_BLOCK_BYTES + 20] ^= 0x10;
+                bytes.into()
+            }
+            // As from the network, the reader gets memory of its own.
+            _ => Bytes::copy_from_slice(&framed),
         })
     }
 }
