@@ -21,13 +21,12 @@ use types::placement::Group;
 use types::profile::Profile;
 use types::wire::metadata::{MetadataError, WrittenLocation};
 
-/// How many chunks of one upload are coded and sent while the next one is filled.
-pub(crate) const MAX_CHUNKS_IN_FLIGHT: usize = 2;
-
 /// The full chunks of one upload.
 pub(crate) struct ChunkPipeline {
     shared: Arc<UploadContext>,
     place: Option<CurrentGroup>,
+    /// How many chunks are coded and sent while the next one is filled.
+    most_in_flight: usize,
     /// Each with its first segment.
     in_flight: VecDeque<(u64, OwnedTask<Result<WrittenChunk, PutError>>)>,
     runs: RunBuilder,
@@ -40,10 +39,11 @@ struct CurrentGroup {
 }
 
 impl ChunkPipeline {
-    pub(crate) fn new(shared: UploadContext) -> Self {
+    pub(crate) fn new(shared: UploadContext, most_in_flight: usize) -> Self {
         Self {
             shared: Arc::new(shared),
             place: None,
+            most_in_flight,
             in_flight: VecDeque::new(),
             runs: RunBuilder::default(),
         }
@@ -61,7 +61,7 @@ impl ChunkPipeline {
         first_segment: u64,
         left: u64,
     ) -> Result<(), PutError> {
-        if self.in_flight.len() == MAX_CHUNKS_IN_FLIGHT {
+        if self.in_flight.len() == self.most_in_flight {
             self.finish_oldest().await?;
         }
         let bytes = filling.reserved_bytes();
