@@ -61,7 +61,10 @@ impl ChunkPipeline {
         first_segment: u64,
         left: u64,
     ) -> Result<(), PutError> {
-        if self.in_flight.len() == self.most_in_flight {
+        // A chunk that has ended may have found that its group fails, or that the upload does.
+        while self.in_flight.len() == self.most_in_flight
+            || (self.in_flight.front()).is_some_and(|(_, task)| task.is_finished())
+        {
             self.finish_oldest().await?;
         }
         let bytes = filling.reserved_bytes();
