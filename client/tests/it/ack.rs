@@ -2,7 +2,7 @@
 
 use crate::fake::{Fault, World, config, eventually, finish, key, noise, range};
 use bytes::Bytes;
-use client::{ClientConfig, PutError, SlowDownCause};
+use client::{ClientConfig, PutError, SealingMode, SlowDownCause};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -145,19 +145,24 @@ async fn a_filling_cluster_acknowledges_only_whole_objects() {
 
 /// A chunk that one group refuses is written to another one, with a new id. It ends the run before it, and the chunks
 /// after it form a new run. Method: 2+1 acknowledges no chunk without all its shards, so that one refused shard is
-/// enough.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// enough. The disks are slower than the client, so the pipeline is full, and chunks are coded in order.
+#[tokio::test(start_paused = true)]
 async fn a_chunk_that_fails_goes_to_another_group() {
     for refused in 0..6 {
-        let world = World::with("2+1", 2, config());
+        let config = ClientConfig {
+            sealing: SealingMode::InTask,
+            ..config()
+        };
+        let world = World::with("2+1", 2, config);
+        world.disks.latency.store(10, Ordering::Relaxed);
         world.disks.refuse_chunk(refused);
         let bytes = noise(12 << 20, 1);
         world.put("object", &bytes, 1 << 20).await.unwrap();
         assert!(world.get("object", LookupRange::All).await.unwrap() == bytes);
 
         let runs = runs(&world, "object");
-        // The chunk after the refused one was already in flight, and was written to the first group.
-        let starts: BTreeSet<u64> = [0, refused, refused + 1, refused + 2].into();
+        // The three chunks after the refused one were already in flight, and were written to the first group.
+        let starts: BTreeSet<u64> = [0, refused, refused + 1, refused + 4].into();
         let starts: Vec<u64> = starts.into_iter().filter(|at| *at < 6).collect();
         let firsts: Vec<u64> = runs.iter().map(|run| run.first_index).collect();
         assert_eq!(firsts, starts, "{runs:?}");
@@ -179,6 +184,19 @@ async fn a_chunk_that_fails_goes_to_another_group() {
         world.disks.check_digests();
         world.memory_comes_back().await;
     }
+}
+
+/// An upload does not fill its pipeline after a chunk has failed for good.
+#[tokio::test(start_paused = true)]
+async fn a_failed_chunk_ends_its_upload_at_the_next_one() {
+    let world = World::new("4+2");
+    world.disks.fault(3, Fault::Filled);
+    let upload = world.client.put(&world.bucket, key("object"), None);
+    let mut upload = upload.await.unwrap();
+    let chunk_and_a_byte = Bytes::from(noise((4 << 20) + 1, 1));
+    upload.write(chunk_and_a_byte.clone()).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(upload.write(chunk_and_a_byte).await, Err(PutError::Full));
 }
 
 /// If no group reaches the write quorum, the group with the most durable shards is used, if these reach the minimum
