@@ -4,7 +4,7 @@ use crate::context::ClientContext;
 use crate::error::{GetError, PutError};
 use crate::read::sealed_blob::SealedBlobReader;
 use crate::write::chunk_builder::{ChunkBuilder, memory_footprint};
-use crate::write::pipeline::ChunkPipeline;
+use crate::write::pipeline::{ChunkPipeline, MAX_CHUNKS_IN_FLIGHT};
 use crate::write::upload_context::{Redundancy, UploadContext};
 use erasure::BlobLayout;
 use std::sync::Arc;
@@ -12,9 +12,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use types::wire::metadata::{MetadataError, WrittenLocation};
 use types::wire::recoding::{RecodeFailure, RecodeTask, RecodedBlob};
-
-/// Fewer than an upload has: nobody waits for a recoding.
-const MAX_CHUNKS_IN_FLIGHT: usize = 2;
 
 /// Why a blob stays as it is.
 #[derive(Debug, thiserror::Error)]
@@ -58,14 +55,13 @@ pub(super) async fn recode(
         }
     }
     let session = context.sessions.current().await.map_err(PutError::from)?;
-    let shared = UploadContext {
+    let mut pipeline = ChunkPipeline::new(UploadContext {
         context: Arc::clone(context),
         session: Arc::clone(&session),
         blob: task.blob,
         coder: context.coder(task.wanted),
         redundancy: Redundancy::Full,
-    };
-    let mut pipeline = ChunkPipeline::new(shared, MAX_CHUNKS_IN_FLIGHT);
+    });
     let (mut reader, mut due) = (reader(), Instant::now());
     for index in 0..layout.chunks() {
         sleep_until(due).await;

@@ -21,12 +21,13 @@ use types::placement::Group;
 use types::profile::Profile;
 use types::wire::metadata::{MetadataError, WrittenLocation};
 
+/// How many chunks of one upload are coded and sent while the next one is filled.
+pub(crate) const MAX_CHUNKS_IN_FLIGHT: usize = 2;
+
 /// The full chunks of one upload.
 pub(crate) struct ChunkPipeline {
     shared: Arc<UploadContext>,
     place: Option<CurrentGroup>,
-    /// How many chunks are coded and sent while the next one is filled.
-    most_in_flight: usize,
     /// Each with its first segment.
     in_flight: VecDeque<(u64, OwnedTask<Result<WrittenChunk, PutError>>)>,
     runs: RunBuilder,
@@ -39,11 +40,10 @@ struct CurrentGroup {
 }
 
 impl ChunkPipeline {
-    pub(crate) fn new(shared: UploadContext, most_in_flight: usize) -> Self {
+    pub(crate) fn new(shared: UploadContext) -> Self {
         Self {
             shared: Arc::new(shared),
             place: None,
-            most_in_flight,
             in_flight: VecDeque::new(),
             runs: RunBuilder::default(),
         }
@@ -62,7 +62,7 @@ impl ChunkPipeline {
         left: u64,
     ) -> Result<(), PutError> {
         // A chunk that has ended may have found that its group fails, or that the upload does.
-        while self.in_flight.len() == self.most_in_flight
+        while self.in_flight.len() == MAX_CHUNKS_IN_FLIGHT
             || (self.in_flight.front()).is_some_and(|(_, task)| task.is_finished())
         {
             self.finish_oldest().await?;

@@ -1,7 +1,7 @@
 //! An upload: takes the bytes of one blob, which becomes an object or a part of one.
 //!
 //! ```text
-//! bytes --> the chunk being filled, sealed in place --> up to 4 chunks being written --> runs --> commit
+//! bytes --> the chunk being filled, sealed in place --> up to 2 chunks being written --> runs --> commit
 //! ```
 //!
 //! A segment is sealed when the next byte comes, or when the upload ends: only then is it known whether it is the
@@ -40,8 +40,6 @@ use types::wire::metadata::{
 };
 use types::{Attributes, ObjectKey, VersionId};
 
-/// With two, a single upload waits for each slow sync.
-const MAX_CHUNKS_IN_FLIGHT: usize = 4;
 /// For bodies of at least this length, the quota is checked before any byte is taken. For a shorter one, the call costs
 /// more than to receive the body in vain.
 const QUOTA_CHECK_ABOVE: ByteCount = ByteCount::new(MIB);
@@ -123,7 +121,7 @@ impl Upload {
                 chunk: None,
                 parked_chunk: ParkedChunk::default(),
                 chunks: 0,
-                pipeline: ChunkPipeline::new(shared, MAX_CHUNKS_IN_FLIGHT),
+                pipeline: ChunkPipeline::new(shared),
                 failed: None,
                 lock: ObjectLock::default(),
                 copied_from: None,

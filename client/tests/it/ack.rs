@@ -161,8 +161,8 @@ async fn a_chunk_that_fails_goes_to_another_group() {
         assert!(world.get("object", LookupRange::All).await.unwrap() == bytes);
 
         let runs = runs(&world, "object");
-        // The three chunks after the refused one were already in flight, and were written to the first group.
-        let starts: BTreeSet<u64> = [0, refused, refused + 1, refused + 4].into();
+        // The chunk after the refused one was already in flight, and was written to the first group.
+        let starts: BTreeSet<u64> = [0, refused, refused + 1, refused + 2].into();
         let starts: Vec<u64> = starts.into_iter().filter(|at| *at < 6).collect();
         let firsts: Vec<u64> = runs.iter().map(|run| run.first_index).collect();
         assert_eq!(firsts, starts, "{runs:?}");

@@ -317,9 +317,9 @@ async fn a_cancelled_write_fails_the_upload() {
     }
     let upload = world.client.put(&world.bucket, key("object"), None);
     let mut upload = upload.await.unwrap();
-    let bytes = Bytes::from(noise(24 << 20, 1));
+    let bytes = Bytes::from(noise(20 << 20, 1));
     let write = tokio::time::timeout(Duration::from_secs(1), upload.write(bytes));
-    assert!(write.await.is_err(), "four chunks wait for silent disks");
+    assert!(write.await.is_err(), "two chunks wait for silent disks");
     world.disks.heal();
     let refused = upload.write(Bytes::from_static(b"more")).await;
     assert_eq!(refused, Err(PutError::Abandoned));
