@@ -2,8 +2,7 @@
 //!
 //! An input is a polynomial, and its CRC depends only on its remainder modulo the algorithm's polynomial P. So 128 bits
 //! can be removed, if they are multiplied by x^n mod P and added to the bits that come n bits later. Eight registers are
-//! moved forward in this way, until they are the last stride of the input. The method is from Gopal et al., "Fast CRC
-//! Computation for Generic Polynomials Using PCLMULQDQ Instruction" (Intel, 2009).
+//! moved forward in this way, until they are the last stride of the input.
 
 #![allow(unsafe_code, reason = "instructions that not every processor has")]
 

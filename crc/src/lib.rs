@@ -1,8 +1,8 @@
 //! The CRCs of blocks and of request bodies.
 //!
 //! `crc-fast` computes them. It multiplies 128 bits at a time, or 512 with AVX-512. Processors such as EPYC Milan can
-//! multiply 256 bits, and have no AVX-512. There, `fold.rs` first shortens a long input to one with the same CRC, which is
-//! twice as fast.
+//! multiply 256 bits, and have no AVX-512. There, `fold.rs` first shortens a long input to one with the same CRC, which takes
+//! about two thirds of the time.
 
 #[cfg(target_arch = "x86_64")]
 mod fold;
