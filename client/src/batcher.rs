@@ -2,8 +2,11 @@
 //!
 //! ```text
 //! request --its lane has a free turn--> by itself, at once
-//!    `--- joins the lane's batch, which is sent when it gets a turn, when it is full, or after 3 ms
+//!    `--- joins the lane's batch, which is sent when it gets a turn, when it is full, or after 3 to 24 ms
 //! ```
+//!
+//! The longest wait grows with the requests of the lane: on busy processors, few would join a batch within 3 ms. A lane is
+//! *crowded* while it has more requests than one exchange takes. Then none goes by itself, and a batch needs half of the turns.
 //!
 //! So the busier a gateway is, the more requests share, and a lone request loses no time. A lane has the requests of one
 //! user, so no request waits here for another user's. The first request of a batch starts a task, which ends when nobody
@@ -19,8 +22,12 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
 
-/// How long a batch waits for a turn. The exchanges before it may wait for a slow sync, a long path or a broken connection.
+/// How long a batch of a lane with up to 8 requests waits for a turn. The exchanges before it may wait for a slow sync, a long path or a broken connection.
 const LONGEST_WAIT: Duration = Duration::from_millis(3);
+/// A batch waits this long for each request that its lane has, if that is longer.
+const WAIT_PER_REQUEST: Duration = Duration::from_micros(375);
+/// Further requests do not add to the wait, which is 24 ms then.
+const MOST_WAITED_FOR: u32 = 64;
 /// A server of a build without such exchanges is asked again after this time. It may have been upgraded.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
@@ -30,13 +37,13 @@ pub(crate) type Waiting<R, A> = Vec<(R, oneshot::Sender<A>)>;
 /// A lane for each destination `D` and each user.
 pub(crate) struct Lanes<D, R, A> {
     /// Exchanges of a lane that begin without waiting.
-    turns: usize,
+    turns: u32,
     /// The most requests of an exchange.
     most: usize,
     lanes: Mutex<LaneMap<D, R, A>>,
 }
 
-/// A lane lives as long as it has requests.
+/// Each request holds its lane until it is answered, so the references of a lane count its requests.
 type LaneMap<D, R, A> = HashMap<(D, u64), Weak<Lane<R, A>>>;
 
 struct Lane<R, A> {
@@ -68,7 +75,7 @@ struct Batch<R, A> {
 pub(crate) struct LastRefusal(Mutex<Option<Instant>>);
 
 impl<D: Eq + Hash, R: Clone + Send + 'static, A: Send + 'static> Lanes<D, R, A> {
-    pub(crate) fn new(turns: usize, most: usize) -> Self {
+    pub(crate) fn new(turns: u32, most: usize) -> Self {
         Self {
             turns,
             most,
@@ -89,10 +96,19 @@ impl<D: Eq + Hash, R: Clone + Send + 'static, A: Send + 'static> Lanes<D, R, A> 
         G: Future<Output = A>,
     {
         let lane = self.lane(destination);
-        let turn = lane.turns.try_acquire().ok();
+        let requests = Arc::strong_count(&lane);
+        let is_crowded = requests > self.most;
+        let turn = (!is_crowded)
+            .then(|| lane.turns.try_acquire().ok())
+            .flatten();
         if turn.is_none() {
-            let turns = Arc::clone(&lane.turns);
-            let departure = async move { timeout(LONGEST_WAIT, turns.acquire_owned()).await };
+            let needed = if is_crowded {
+                self.turns.div_ceil(2)
+            } else {
+                1
+            };
+            let turns = Arc::clone(&lane.turns).acquire_many_owned(needed);
+            let departure = async move { timeout(longest_wait(requests), turns).await };
             let answered = lane.batcher.send(request.clone(), departure, together);
             if let Some(answer) = answered.await {
                 return answer;
@@ -116,12 +132,18 @@ impl<D: Eq + Hash, R: Clone + Send + 'static, A: Send + 'static> Lanes<D, R, A> 
             lanes.reserve(live);
         }
         let lane = Arc::new(Lane {
-            turns: Arc::new(Semaphore::new(self.turns)),
+            turns: Arc::new(Semaphore::new(self.turns as usize)),
             batcher: Batcher::new(self.most),
         });
         lanes.insert(key, Arc::downgrade(&lane));
         lane
     }
+}
+
+/// How long a batch waits for its turns, in a lane with so many requests.
+fn longest_wait(requests: usize) -> Duration {
+    let requests = u32::try_from(requests).map_or(MOST_WAITED_FOR, |it| it.min(MOST_WAITED_FOR));
+    LONGEST_WAIT.max(WAIT_PER_REQUEST * requests)
 }
 
 impl<R: Send + 'static, A: Send + 'static> Batcher<R, A> {
@@ -224,10 +246,8 @@ mod tests {
     use futures::future::join_all;
     use tokio::time::sleep;
 
-    /// When each of `count` requests is answered, in ms, and the size of its exchange. An exchange takes `millis`.
-    async fn answers(count: usize, millis: u64) -> Vec<(u128, usize)> {
-        let lanes: Lanes<(), (), usize> = Lanes::new(1, 3);
-        let (began, time) = (Instant::now(), Duration::from_millis(millis));
+    /// The size of the exchange in which a request is answered. An exchange takes `time`.
+    async fn answer(lanes: &Lanes<(), (), usize>, time: Duration) -> usize {
         let together = move |waiting: Waiting<(), usize>| async move {
             sleep(time).await;
             let size = waiting.len();
@@ -239,9 +259,14 @@ mod tests {
             sleep(time).await;
             1
         };
-        let lanes = &lanes;
+        lanes.send((), (), together, by_itself).await
+    }
+
+    /// When each of `count` requests is answered, in ms, and the size of its exchange. An exchange takes `millis`.
+    async fn answers(count: usize, millis: u64) -> Vec<(u128, usize)> {
+        let (lanes, began) = (&Lanes::new(1, 3), Instant::now());
         let request = |_| async move {
-            let size = lanes.send((), (), together, by_itself).await;
+            let size = answer(lanes, Duration::from_millis(millis)).await;
             (began.elapsed().as_millis(), size)
         };
         join_all((0..count).map(request)).await
@@ -254,5 +279,27 @@ mod tests {
         assert_eq!(answers(3, 1).await, [(1, 1), (2, 2), (2, 2)]);
         assert_eq!(answers(4, 1).await, [(1, 1), (1, 3), (1, 3), (1, 3)]);
         assert_eq!(answers(3, 50).await, [(50, 1), (53, 2), (53, 2)]);
+    }
+
+    /// The mean size of the later exchanges, if a request arrives each millisecond and an exchange takes `millis`.
+    async fn steady_size(turns: u32, millis: u64) -> usize {
+        let lanes: Lanes<(), (), usize> = Lanes::new(turns, 32);
+        let (lanes, time) = (&lanes, Duration::from_millis(millis));
+        let request = |number| async move {
+            sleep(Duration::from_millis(number)).await;
+            answer(lanes, time).await
+        };
+        let sizes = join_all((0..1000).map(request)).await;
+        sizes[500..].iter().sum::<usize>() / 500
+    }
+
+    /// Exchanges grow with the requests that are under way. With few, each request still goes by itself.
+    #[tokio::test(start_paused = true)]
+    async fn a_crowded_lane_has_few_exchanges() {
+        assert_eq!(steady_size(16, 8).await, 1);
+        for turns in [2, 16] {
+            let size = steady_size(turns, 50).await;
+            assert!(size >= 20, "{turns}: {size}");
+        }
     }
 }

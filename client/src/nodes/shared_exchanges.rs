@@ -21,7 +21,7 @@ use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, codec};
 
 /// One exchange that the disk syncs, and one that waits there for the next sync.
-const WRITE_TURNS: usize = 2;
+const WRITE_TURNS: u32 = 2;
 
 pub(super) struct SharedReads {
     route: Arc<BatchRoute>,

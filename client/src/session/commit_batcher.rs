@@ -14,7 +14,7 @@ use types::wire::metadata_calls::commit_object;
 use types::{NodeId, codec};
 
 /// Short batches cost more than they save: with 4 turns, 8 writers are a tenth slower than without batches.
-const TURNS: usize = 16;
+const TURNS: u32 = 16;
 /// A longer commit is worth a call of its own. An object that lies in its row is well below this.
 const MAX_SHARED_BYTES: usize = 16 << 10;
 
