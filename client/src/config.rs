@@ -2,6 +2,7 @@
 
 use machine::Machine;
 use seal::Provider;
+use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,9 +69,21 @@ pub enum SealingMode {
 pub struct RandomSource(Arc<dyn Fn() -> u64 + Send + Sync>);
 
 impl RandomSource {
-    /// The random numbers of the operating system.
+    /// The random numbers of the operating system. A small upload draws about ten, so each thread fetches them in stock.
     pub fn system() -> Self {
-        Self::from(|| getrandom::u64().expect("the system has randomness"))
+        const STOCK: usize = 64;
+        thread_local! {
+            static UNUSED: RefCell<Vec<[u8; 8]>> = const { RefCell::new(Vec::new()) };
+        }
+        Self::from(|| {
+            UNUSED.with_borrow_mut(|unused| {
+                if unused.is_empty() {
+                    unused.resize(STOCK, [0; 8]);
+                    getrandom::fill(unused.as_flattened_mut()).expect("the system has randomness");
+                }
+                u64::from_ne_bytes(unused.pop().expect("it was just filled"))
+            })
+        })
     }
 
     /// 64 bits.
@@ -110,5 +123,19 @@ impl ClientConfig {
             sealing: SealingMode::OnThreads,
             random: RandomSource::system(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::HashSet;
+
+    /// Version ids come from here, so no stock may be used twice.
+    #[test]
+    fn system_numbers_do_not_repeat() {
+        let source = RandomSource::system();
+        let numbers: HashSet<u64> = (0..1000).map(|_| source.draw()).collect();
+        assert_eq!(numbers.len(), 1000);
     }
 }
