@@ -4,6 +4,8 @@
 //! uploads of 4 KiB that takes a third of a server's processor time. Most batches also change the same few rows, of which
 //! an LSM tree would keep every version until its next flush.
 //!
+//! A row that is written and deleted meanwhile never reaches the engine. That is usual for the stored answer to a request.
+//!
 //! Readers see gathered changes at once. A crash loses them, together with their mark, so the log is applied again from
 //! an earlier entry. A batch that comes after a pause is passed on at once: a quiet server gathers nothing.
 
@@ -40,6 +42,8 @@ struct Backlog {
     /// Of all gathered batches, also of changes that later ones have replaced.
     bytes: usize,
     passed_on: Option<Instant>,
+    /// Passing on has failed. A generation that is being written may have rows that lookups in the engine do not find.
+    is_partly_passed_on: bool,
 }
 
 impl<E: Engine> WriteBuffer<E> {
@@ -52,13 +56,33 @@ impl<E: Engine> WriteBuffer<E> {
         }
     }
 
+    fn gather(&self, batch: WriteBatch, backlog: &Backlog) {
+        // Readers do not wait for these reads. After an error of the engine, the deletion stays.
+        let is_only_here = |key: &[u8]| {
+            !backlog.is_partly_passed_on
+                && self.read_changes(|changes| changes.contains_key(key))
+                && matches!(self.engine.get(key), Ok(None))
+        };
+        let (forgotten, kept): (Vec<_>, Vec<_>) = batch
+            .into_iter()
+            .partition(|(key, value)| value.is_none() && is_only_here(key));
+        let mut changes = self.changes.write();
+        let changes = Arc::make_mut(&mut changes);
+        for (key, _) in forgotten {
+            changes.remove(&key);
+        }
+        changes.extend(kept);
+    }
+
     /// Gives the engine all gathered changes as one batch. Readers find them here until the engine has all of them, so
     /// no lookup sees a part of a batch.
     fn pass_on(&self, backlog: &mut Backlog) -> Result<(), StoreError> {
         let all = self.read_changes(Arc::clone);
         if !all.is_empty() {
             let all = all.iter().map(|(key, value)| (key.clone(), value.clone()));
-            self.engine.apply(all.collect())?;
+            let applied = self.engine.apply(all.collect());
+            backlog.is_partly_passed_on = applied.is_err();
+            applied?;
         }
         *self.changes.write() = Arc::default();
         backlog.bytes = 0;
@@ -106,9 +130,7 @@ impl<E: Engine> Engine for WriteBuffer<E> {
     fn apply(&self, batch: WriteBatch) -> Result<(), StoreError> {
         let mut backlog = self.backlog();
         backlog.bytes += batch.bytes();
-        let mut changes = self.changes.write();
-        Arc::make_mut(&mut changes).extend(batch);
-        drop(changes);
+        self.gather(batch, &backlog);
         let is_recent = |at: Instant| at.elapsed() < self.delay;
         if backlog.bytes >= MAX_BYTES || !backlog.passed_on.is_some_and(is_recent) {
             return self.pass_on(&mut backlog);
@@ -215,6 +237,21 @@ mod tests {
         let quiet = WriteBuffer::new(Map::default(), Duration::ZERO);
         (0..3).for_each(|key| quiet.apply(put(key, 1)).unwrap());
         assert_eq!(all_rows(&quiet.engine).len(), 3);
+    }
+
+    /// A deletion is forgotten together with its row only if the engine is known to have no value of the row.
+    #[test]
+    fn a_short_lived_row_never_reaches_the_engine() {
+        let buffer = WriteBuffer::new(Map::default(), NEVER);
+        let delete = |key| WriteBatch::from_iter([(vec![key], None)]);
+        for batch in [put(1, 1), put(1, 2), put(2, 1), delete(1), delete(2)] {
+            buffer.apply(batch).unwrap();
+        }
+        assert_eq!(**buffer.changes.read(), Changes::from([(vec![1], None)]));
+        buffer.apply(put(3, 1)).unwrap();
+        buffer.backlog().is_partly_passed_on = true;
+        buffer.apply(delete(3)).unwrap();
+        assert_eq!(buffer.changes.read().get(&vec![3]), Some(&None));
     }
 
     /// A scan finds each row once, also if the row moves to the engine meanwhile.
