@@ -16,6 +16,7 @@ use super::row_threads::side_by_side;
 use super::txn::{Row, RowAge, Rows};
 use super::views::Access;
 use super::{ChangeSet, Store, StoreError};
+use machine::Machine;
 use std::collections::HashMap;
 use std::ops::Bound;
 use std::sync::atomic::Ordering;
@@ -112,12 +113,13 @@ impl ReadRows {
 
     /// A row that cannot be read is left out. The command that needs it gets the error.
     pub(super) fn fetch(&mut self, store: &Store, mut keys: Vec<Vec<u8>>, age: RowAge) {
-        // Waking a thread takes as long as reading dozens of rows from the cache.
+        keys.retain(|key| !self.newer.contains_key(key) && !self.older.contains_key(key));
+        // Waking a thread takes as long as reading dozens of rows from the cache. More threads than cores only help to
+        // wait for the disk.
         let per_thread = match age {
-            RowAge::Recent => 64,
+            RowAge::Recent => (keys.len() / Machine::this().cores).max(64),
             RowAge::Old => 16,
         };
-        keys.retain(|key| !self.newer.contains_key(key) && !self.older.contains_key(key));
         if keys.len() < 2 * per_thread {
             return;
         }
