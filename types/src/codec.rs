@@ -40,11 +40,19 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// When the type cannot be serialised at all. Its golden test would have failed then.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
-    bytes.push(VERSION);
-    rmp_serde::encode::write_named(&mut bytes, value).expect("the type serialises");
+    append(&mut bytes, value);
     // Callers keep the bytes, so a short value gets no more spare room than a long one.
     bytes.shrink_to(2 * bytes.len());
     bytes
+}
+
+/// Appends what [`encode`] returns.
+///
+/// # Panics
+/// As [`encode`] does.
+pub fn append<T: Serialize>(bytes: &mut Vec<u8>, value: &T) {
+    bytes.push(VERSION);
+    rmp_serde::encode::write_named(bytes, value).expect("the type serialises");
 }
 
 /// Decodes a value that [`encode`] wrote.

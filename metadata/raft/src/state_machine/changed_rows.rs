@@ -3,7 +3,7 @@
 //! They lead from one digest of the store to another. Whatever changes the store past them, such as a restart or a
 //! loaded snapshot, shows as a digest that does not match. They then begin again, and the next snapshot has to scan.
 
-use crate::storage::snapshot::{RowChange, decode_changes, put_change};
+use crate::storage::snapshot::{RowChange, change_bytes, decode_changes, put_change};
 use bytes::Bytes;
 use metadata_state::store::{ChangeSet, Store, StoreError};
 use parking_lot::{Mutex, MutexGuard};
@@ -50,7 +50,8 @@ impl ChangedRows {
         if changes.0.is_empty() || self.recorded().is_none() {
             return store.commit(changes, mark);
         }
-        let (before, mut batch) = (store.running_digest(), Vec::new());
+        let bytes = changes.iter().map(|(key, value)| change_bytes(key, value));
+        let (before, mut batch) = (store.running_digest(), Vec::with_capacity(bytes.sum()));
         for (key, value) in changes.iter() {
             put_change(&mut batch, key, value);
         }

@@ -50,8 +50,8 @@ pub(crate) use manifest::{Layer, LayerEnd, Manifest, RowFileId};
 pub(crate) use merge::LayerMerger;
 pub(crate) use part_file::{SnapshotParts, SnapshotWriter};
 pub(crate) use parts::{
-    PART_BYTES, RowChange, RowChanges, decode_changes, decode_part, encode_mutations, encode_rows,
-    put_change,
+    PART_BYTES, RowChange, RowChanges, change_bytes, decode_changes, decode_part, encode_mutations,
+    encode_rows, put_change,
 };
 pub(crate) use receiver::{IncomingSnapshot, ResumePoint, SnapshotReceiver};
 pub(crate) use row_files::RowFiles;

@@ -74,6 +74,10 @@ pub trait StartEngine {
 pub struct WriteBatch(Vec<(Vec<u8>, Option<Vec<u8>>)>);
 
 impl WriteBatch {
+    pub(super) fn with_capacity(changes: usize) -> Self {
+        Self(Vec::with_capacity(changes))
+    }
+
     pub(super) fn insert(&mut self, key: Vec<u8>, value: Vec<u8>) {
         self.0.push((key, Some(value)));
     }

@@ -38,6 +38,7 @@ mod row_threads;
 mod row_walks;
 mod shutdown_state;
 mod sled_engine;
+mod table_changes;
 pub mod txn;
 mod verification;
 mod verification_file;
@@ -210,7 +211,8 @@ impl Store {
         digest: &mut RowsDigest,
         mut examination: Option<&mut VerificationScan>,
     ) -> Result<WriteBatch, StoreError> {
-        let mut batch = WriteBatch::default();
+        // One more for the mark.
+        let mut batch = WriteBatch::with_capacity(changes.0.len() + 1);
         read.forget_scans_of(&changes);
         for (key, value) in changes.0 {
             let old = read.take(self, &key)?;

@@ -7,10 +7,12 @@
 //! digest, and finds most of them there.
 
 use crate::store::read_rows::ReadRows;
+use crate::store::table_changes::TableChanges;
 use crate::store::{ChangeSet, Store, StoreError};
+use serde::Serialize;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::ops::Bound;
+use types::codec;
 
 /// A row: key and value.
 pub type Row = (Vec<u8>, Vec<u8>);
@@ -39,16 +41,19 @@ pub enum RowAge {
 /// Changes over the rows of a store.
 pub struct Txn<'s> {
     store: &'s Store,
-    changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    changes: TableChanges,
     read: RefCell<ReadRows>,
+    /// Values are encoded here, so that each is allocated once and in its final length.
+    encoded: Vec<u8>,
 }
 
 impl<'s> Txn<'s> {
     pub(crate) fn new(store: &'s Store) -> Self {
         Self {
             store,
-            changes: BTreeMap::new(),
+            changes: TableChanges::default(),
             read: RefCell::new(ReadRows::take_over(store)),
+            encoded: Vec::new(),
         }
     }
 
@@ -63,6 +68,13 @@ impl<'s> Txn<'s> {
         self.changes.insert(key, Some(value));
     }
 
+    /// Sets a row to the encoding of a value.
+    pub(crate) fn put_encoded(&mut self, key: Vec<u8>, value: &impl Serialize) {
+        self.encoded.clear();
+        codec::append(&mut self.encoded, value);
+        self.put(key, self.encoded.clone());
+    }
+
     /// Removes a row, if it is there.
     pub fn delete(&mut self, key: Vec<u8>) {
         self.changes.insert(key, None);
@@ -71,7 +83,7 @@ impl<'s> Txn<'s> {
     /// Ends the transaction. Its changes go to [`Store::commit`].
     pub fn into_changes(self) -> ChangeSet {
         self.read.into_inner().leave(self.store);
-        ChangeSet(self.changes)
+        self.changes.into_set()
     }
 }
 
@@ -87,7 +99,7 @@ impl Rows for Txn<'_> {
         if is_empty_range(&from, &to) {
             return Box::new(std::iter::empty());
         }
-        let changed = self.changes.range((from.clone(), to.clone()));
+        let changed = self.changes.range(from.as_ref(), to.as_ref());
         let changed = changed.map(|(key, value)| (key.clone(), value.clone()));
         let stored = self.store.scan(from, to).inspect(move |row| {
             if let Ok((key, value)) = row {
@@ -108,8 +120,14 @@ impl Rows for ShortScans<'_, '_> {
     }
 
     fn scan(&self, from: Bound<Vec<u8>>, to: Bound<Vec<u8>>) -> RowIter<'_> {
-        let (txn, range) = (self.0, (from.as_ref(), to.as_ref()));
-        if is_empty_range(&from, &to) || txn.changes.range::<Vec<u8>, _>(range).next().is_some() {
+        let txn = self.0;
+        let is_changed = || {
+            txn.changes
+                .range(from.as_ref(), to.as_ref())
+                .next()
+                .is_some()
+        };
+        if is_empty_range(&from, &to) || is_changed() {
             return txn.scan(from, to);
         }
         let rows = txn.read.borrow_mut().scan_whole(txn.store, (from, to));

@@ -462,7 +462,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
 
     /// Sets a row.
     pub fn put(&self, txn: &mut Txn<'_>, key: &K, value: &V) {
-        txn.put(self.key(key), codec::encode(value));
+        txn.put_encoded(self.key(key), value);
     }
 
     /// Removes a row, if it is there.

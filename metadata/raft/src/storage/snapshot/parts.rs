@@ -90,6 +90,12 @@ pub(crate) fn put_change(body: &mut Vec<u8>, key: &[u8], value: Option<&[u8]>) {
     }
 }
 
+/// How many bytes [`put_change`] appends.
+pub(crate) fn change_bytes(key: &[u8], value: Option<&[u8]>) -> usize {
+    let field = |field: &[u8]| size_of::<u32>() + field.len();
+    field(key) + 1 + value.map_or(0, field)
+}
+
 /// Decodes what [`put_change`] has written, without copying it.
 pub(crate) fn decode_changes(body: &Bytes) -> Result<Vec<RowChange>, SnapshotError> {
     let shared = |field| body.slice_ref(field);
