@@ -119,11 +119,16 @@ impl Trial<'_> {
             window = window.mul_f64((six_links / tcp.throughput()).clamp(1.5, 4.0));
         }
         let mut running = [self.start(USER, &gateways, work)?];
-        if direction == Direction::Put && network.gateway_rate.is_some() {
-            // Through a limited link, a gateway's memory would still be filling when the window ends.
-            self.site.limit_gateways(None)?;
-            sleep(BRIEF);
-            self.site.limit_gateways(Some(self.mbit))?;
+        // Through a limited link, a gateway's memory would still be filling when the window ends.
+        match (direction, network.gateway_rate) {
+            (_, None) => {}
+            (Direction::Put, Some(_)) => {
+                self.site.limit_gateways(None)?;
+                sleep(BRIEF);
+                self.site.limit_gateways(Some(self.mbit))?;
+            }
+            // Downloads read far ahead only while the link is slow.
+            (Direction::Get, Some(_)) => sleep(window),
         }
         let [mut sample] = self.window(&mut running, direction, window)?;
         if direction == Direction::Put {
