@@ -13,22 +13,25 @@ const SCHEMES: [(&str, &str); 2] = [
     ("http", "http"),
     (SECURE, "https, audit; MinIO with SSE-S3"),
 ];
+/// Servers, and the names of their columns.
+const COLUMNS: [(&str, &str); 3] = [
+    (ONE_PROCESS, "one process"),
+    (STRONGROOM, "processes"),
+    (MINIO, "MinIO"),
+];
 
 /// A table for each scheme that was measured.
 pub(crate) fn tables(run: &Run) -> String {
+    let was_run = |(server, _): &(&str, _)| {
+        *server != ONE_PROCESS || run.cases.values().any(|case| case.contains_key(*server))
+    };
+    let (servers, names): (Vec<_>, Vec<_>) = COLUMNS.into_iter().filter(was_run).unzip();
+    let first_cost = format!("processor: {}", names[0]);
     let tables = SCHEMES.map(|(scheme, name)| {
-        let mut table = Table::new(&[
-            name,
-            "one process",
-            "processes",
-            "MinIO",
-            "÷ MinIO",
-            "processor: one process",
-            "processes",
-            "MinIO",
-        ]);
+        let head = [&[name], &names[..], &["÷ MinIO", &first_cost], &names[1..]];
+        let mut table = Table::new(&head.concat());
         for case in measured(run, scheme) {
-            table.row(&title(case), cells(run, case));
+            table.row(&title(case), cells(run, case, &servers));
         }
         table
     });
@@ -79,10 +82,10 @@ fn above_floor(run: &Run, case: Case) -> Option<f64> {
     Some(all_cpu(run, case, STRONGROOM)? / all_cpu(run, case, FLOOR)?)
 }
 
-fn cells(run: &Run, case: Case) -> Vec<String> {
-    let (id, servers) = (case.id(), [ONE_PROCESS, STRONGROOM, MINIO]);
+fn cells(run: &Run, case: Case, servers: &[&str]) -> Vec<String> {
+    let id = case.id();
     let speeds =
-        servers.map(
+        servers.iter().map(
             |server| match run.figure(&id, server, |sample| Some(sample.rate())) {
                 Some(rate) if case.is_small() => format!("{}/s", rate.text(0)),
                 _ => run
@@ -91,11 +94,11 @@ fn cells(run: &Run, case: Case) -> Vec<String> {
             },
         );
     let unit = if case.is_small() { "ms" } else { "s/GB" };
-    let costs = servers.map(|server| {
+    let costs = servers.iter().map(|server| {
         cpu(run, case, server).map_or("–".into(), |cpu| format!("{cpu:.2} {unit}"))
     });
     let times = cell(ratio(run, &id, MINIO), 2);
-    speeds.into_iter().chain([times]).chain(costs).collect()
+    speeds.chain([times]).chain(costs).collect()
 }
 
 pub(crate) fn goals(run: &Run) -> Vec<Goal> {
