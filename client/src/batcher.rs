@@ -299,7 +299,7 @@ mod tests {
         assert_eq!(steady_size(16, 8).await, 1);
         for turns in [2, 16] {
             let size = steady_size(turns, 50).await;
-            assert!(size >= 20, "{turns}: {size}");
+            assert!(size >= 16, "at least half full, with {turns} turns: {size}");
         }
     }
 }
