@@ -52,6 +52,8 @@ pub struct WantedRange<'b> {
     pub version: Option<ObjectVersion>,
     /// The bytes.
     pub range: LookupRange,
+    /// As in [`Lookup`].
+    pub with_fillers: bool,
 }
 
 /// A range that was looked up, and not read.
@@ -85,7 +87,7 @@ impl Client {
         let context = &self.context;
         let lookups = wanted.iter().filter(|one| one.version.is_none());
         let lookups = lookups.map(|one| Lookup {
-            with_fillers: false,
+            with_fillers: one.with_fillers,
             bucket: one.bucket.bucket.id,
             key: one.key.clone(),
             wanted: one.range,
@@ -94,8 +96,8 @@ impl Client {
         });
         let versions = wanted.iter().filter(|one| one.version.is_some());
         let versions = versions.map(async |one| {
-            let found =
-                context.look_up_version(one.bucket, &one.key, one.version, one.range, false);
+            let (range, fillers) = (one.range, one.with_fillers);
+            let found = context.look_up_version(one.bucket, &one.key, one.version, range, fillers);
             found.await.map(|found| found.object)
         });
         let (current, named) = tokio::join!(

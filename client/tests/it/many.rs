@@ -28,6 +28,7 @@ async fn locate(
     wanted: &[(&str, LookupRange)],
 ) -> Vec<Result<LocatedRange, GetError>> {
     let wanted = wanted.iter().map(|(name, range)| WantedRange {
+        with_fillers: false,
         bucket: (&world.bucket).into(),
         key: key(name),
         version: None,

@@ -19,6 +19,7 @@ impl Worker {
             .map(|key| self.history.begin(key, Did::Found(None)))
             .collect();
         let wanted = (0..KEYS).map(|key| WantedRange {
+            with_fillers: false,
             bucket: (&self.bucket).into(),
             key: name(key),
             version: None,

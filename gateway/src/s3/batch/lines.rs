@@ -10,7 +10,7 @@ use bytes::Bytes;
 use s3s::{S3Error, S3ErrorCode};
 use serde::Deserialize;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{LookupRange, ObjectVersion};
+use types::wire::metadata::{DatasetIdentity, LookupRange, ObjectVersion};
 use types::{BucketName, ObjectKey};
 
 /// What precedes the first line if an editor has saved the list.
@@ -26,8 +26,12 @@ pub(super) struct Item {
     pub(super) key: ObjectKey,
     pub(super) version: Option<ObjectVersion>,
     pub(super) wanted: Wanted,
-    /// The ETag that the object must have.
+    /// The ETag that the object must have, or have had before members were erased from it.
     etag: Option<String>,
+    /// The ETag that the object must have now.
+    current_etag: Option<String>,
+    /// The data set version that the bucket must be.
+    identity: Option<DatasetIdentity>,
     name: Option<String>,
 }
 
@@ -57,6 +61,8 @@ struct Line {
     range: Option<[u64; 2]>,
     member: Option<String>,
     etag: Option<String>,
+    current_etag: Option<String>,
+    identity: Option<String>,
     name: Option<String>,
 }
 
@@ -139,6 +145,9 @@ impl Item {
         if line.name.as_ref().is_some_and(String::is_empty) {
             return Err("the name is empty".to_owned());
         }
+        if line.etag.is_some() && line.current_etag.is_some() {
+            return Err("name an etag or a current_etag, not both".to_owned());
+        }
         Ok(Self {
             line: number,
             bucket: line
@@ -150,14 +159,31 @@ impl Item {
             version: version.map_err(|_| "no version has this id".to_owned())?,
             wanted,
             etag: line.etag,
+            current_etag: line.current_etag,
+            identity: line.identity.as_deref().map(identity).transpose()?,
             name: line.name,
         })
     }
 
-    /// Whether an object with this ETag is the one that is meant. Quotes do not count.
+    /// Whether an object that has or had this ETag is the one that is meant.
     pub(super) fn accepts(&self, etag: &str) -> bool {
-        let wanted = self.etag.as_deref();
-        wanted.is_none_or(|wanted| wanted.trim_matches('"') == etag.trim_matches('"'))
+        fits(self.etag.as_deref(), etag)
+    }
+
+    /// The same for the ETag that the object has now.
+    pub(super) fn accepts_current(&self, etag: &str) -> bool {
+        fits(self.current_etag.as_deref(), etag)
+    }
+
+    /// Whether a bucket with this identity is the one that is meant.
+    pub(super) fn accepts_identity(&self, identity: Option<DatasetIdentity>) -> bool {
+        self.identity.is_none() || self.identity == identity
+    }
+
+    /// A reader who names the current ETag of a rewritten shard gets its bytes as a GET returns them, with the zeros in
+    /// place of an erased member.
+    pub(super) fn wants_fillers(&self) -> bool {
+        self.current_etag.is_some() && matches!(self.wanted, Wanted::Range(_))
     }
 
     /// Its name in the answer.
@@ -169,6 +195,18 @@ impl Item {
         let name = self.name.as_deref().or(member);
         name.unwrap_or_else(|| self.key.as_str())
     }
+}
+
+/// Quotes do not count.
+fn fits(wanted: Option<&str>, etag: &str) -> bool {
+    wanted.is_none_or(|wanted| wanted.trim_matches('"') == etag.trim_matches('"'))
+}
+
+fn identity(text: &str) -> Result<DatasetIdentity, String> {
+    let mut identity = DatasetIdentity([0; 16]);
+    let decoded = hex::decode_to_slice(text, &mut identity.0);
+    decoded.map_err(|_| "an identity has 32 hexadecimal digits".to_owned())?;
+    Ok(identity)
 }
 
 /// `length` bytes from `first` on.
@@ -265,6 +303,8 @@ mod tests {
             (r#"{"key":"a","range":[0,1],"member":"b"}"#, "not both"),
             (r#"{"key":"a","member":""}"#, "member"),
             (r#"{"key":"a","name":""}"#, "name"),
+            (r#"{"key":"a","identity":"0f"}"#, "32 hexadecimal"),
+            (r#"{"key":"a","etag":"b","current_etag":"b"}"#, "not both"),
         ] {
             let message = items(&format!("{{\"key\":\"a\"}}\n\n{line}\n")).expect_err(line);
             assert!(message.starts_with("Line 3: "), "{line}: {message}");

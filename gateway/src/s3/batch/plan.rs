@@ -115,10 +115,9 @@ impl Planner {
     async fn find(&self, items: Vec<&Item>, source: BucketSource) -> Vec<S3Result<LocatedRange>> {
         let targets = items.into_iter().map(|item| self.target(item, source));
         let targets = join_all(targets.collect::<Vec<_>>()).await;
-        let ranges = targets
-            .iter()
-            .flatten()
-            .filter_map(|target| Some((&target.permit, target.range()?)));
+        let ranges = targets.iter().flatten().filter_map(|target| {
+            Some((&target.permit, target.range()?, target.item.wants_fillers()))
+        });
         let ranges: Vec<_> = ranges.collect();
         let mut located = self.ranges.locate(&ranges).await.into_iter();
         let answers = targets.into_iter().map(|target| {
@@ -169,6 +168,11 @@ impl Planner {
                 S3ErrorCode::AccessDenied => absent(item),
                 _ => error,
             })?;
+        if !item.accepts_identity(permit.bucket().dataset_identity()) {
+            // Whether a recalled bucket still has its identity is not known yet.
+            let error = permit.confirmed_error(S3ErrorCode::NoSuchBucket.into());
+            return Err(error.await);
+        }
         let place = match &item.wanted {
             Wanted::Member(member) => self.resources.shards.known(&permit, member),
             Wanted::Range(_) => None,
@@ -260,6 +264,7 @@ impl Planner {
             let wanted = (
                 &target.permit,
                 found.map_or(LookupRange::Nothing, lookup_range),
+                false,
             );
             let located = self.ranges.locate(&[wanted]).await.pop();
             match located.expect("there is an answer to each lookup") {
@@ -322,7 +327,7 @@ fn lookup_range((first, length): (u64, u64)) -> LookupRange {
 
 fn check_etag(item: &Item, located: LocatedRange) -> Result<LocatedRange, S3Error> {
     let is_former = located.former_etags.iter().any(|etag| item.accepts(etag));
-    match is_former || item.accepts(&located.etag) {
+    match (is_former || item.accepts(&located.etag)) && item.accepts_current(&located.etag) {
         true => Ok(located),
         false => Err(S3ErrorCode::PreconditionFailed.into()),
     }

@@ -18,18 +18,20 @@ impl RangeReader {
         Self(asker)
     }
 
-    /// Locates ranges in one call. The answers are in the same order.
+    /// Locates ranges in one call. The answers are in the same order. Each range comes with
+    /// [`WantedRange::with_fillers`].
     pub(crate) async fn locate(
         &self,
-        wanted: &[(&Permit<Object>, LookupRange)],
+        wanted: &[(&Permit<Object>, LookupRange, bool)],
     ) -> Vec<Result<LocatedRange, GetError>> {
-        let possible = wanted.iter().filter_map(|(permit, range)| {
+        let possible = wanted.iter().filter_map(|(permit, range, with_fillers)| {
             let version = permit.stored_version(()).ok()?;
             Some(WantedRange {
                 bucket: permit.seen.known(),
                 key: permit.key().clone(),
                 version,
                 range: *range,
+                with_fillers: *with_fillers,
             })
         });
         let possible: Vec<_> = possible.collect();
@@ -38,7 +40,7 @@ impl RangeReader {
             .scope(self.0.client().locate(&possible))
             .await
             .into_iter();
-        let answers = wanted.iter().map(|(permit, _)| {
+        let answers = wanted.iter().map(|(permit, ..)| {
             permit.stored_version(GetError::NoSuchVersion)?;
             located.next().expect("there is an answer to each lookup")
         });

@@ -50,7 +50,7 @@ pub(super) async fn read_together(
             return None;
         }
         if let Some((permit, version)) = &planned.read {
-            wanted.push((&**permit, LookupRange::All));
+            wanted.push((&**permit, LookupRange::All, false));
             versions.push(*version);
         }
     }

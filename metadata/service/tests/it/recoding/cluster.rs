@@ -66,6 +66,7 @@ async fn objects_are_the_same_under_another_coding() {
     let mut body = download.await.unwrap().body;
     let first = body.next().await.unwrap().unwrap();
     let wanted = WantedRange {
+        with_fillers: false,
         bucket: (&site.gateway.bucket).into(),
         key: key("65537"),
         version: None,
