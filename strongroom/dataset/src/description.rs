@@ -1,8 +1,8 @@
 //! What a version says about itself: naming it with a card and a source, and showing them.
 
 use super::Version;
-use super::location::Location;
 use anyhow::{Context, Result, ensure};
+use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
 use cli::output::display::printable;
 use cli::output::json_text::write_json;

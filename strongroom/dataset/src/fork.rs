@@ -1,8 +1,8 @@
 //! `strongroom dataset fork`.
 
 use super::description::{self, Description};
-use super::location::Location;
 use anyhow::{Context, Result, ensure};
+use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
 use cli::output::json_text::write_done;
 use reqwest::Method;

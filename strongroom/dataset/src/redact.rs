@@ -1,8 +1,8 @@
 //! `strongroom dataset redact`: has a gateway write a shard again, without the members that a destruction erases.
 
-use super::location::Location;
 use anyhow::Context;
 use anyhow::{Result, ensure};
+use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
 use cli::output::json_text::write_json;
 use host::stdout::write_line;

@@ -1,7 +1,7 @@
 //! `strongroom dataset stage`, `status` and `unstage`.
 
-use super::location::Location;
 use anyhow::{Context, Result, ensure};
+use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
 use cli::output::display::size;
 use cli::output::json_text::write_json;

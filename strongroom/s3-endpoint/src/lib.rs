@@ -12,6 +12,7 @@
 //! login_store.rs         the store of a person who has no credentials yet
 //! signature.rs           Signature Version 4
 //! response.rs            refusals and documents, as text that is safe to print
+//! listing.rs             a page of a listing
 //! ```
 //!
 //! No address is built in, so only configured addresses are contacted: never AWS's own S3 or STS, and never a cloud's
@@ -28,6 +29,7 @@ mod credential_cache;
 mod credential_process;
 mod credential_source;
 mod endpoints;
+mod listing;
 mod login_store;
 mod response;
 mod signature;
@@ -38,6 +40,7 @@ pub use balancer::S3Response;
 pub use balancer::{is_bad_certificate, is_unanswered};
 pub use credential_cache::CredentialError;
 pub use endpoints::Endpoints;
+pub use listing::{ListedObject, Listing, listed_key};
 pub use login_store::{LoginProfile, LoginStore};
 pub use response::S3Answer;
 pub use response::S3Refusal;

@@ -13,6 +13,7 @@ pub mod admin_api;
 pub mod buckets;
 pub mod cluster;
 pub mod label_names;
+pub mod location;
 pub mod own_program;
 pub mod s3_client;
 pub mod server_names;

@@ -2,12 +2,12 @@
 
 use crate::description::EARLIER_BUILD;
 use crate::findings::{Findings, Kind};
-use crate::location::Location;
 use crate::pace::Pace;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, refusal};
 use gateway::BodyHasher;
 use reqwest::Method;

@@ -4,15 +4,13 @@ use super::failures::{Failures, concerns_all_objects, of_object};
 use super::left_behind::LeftBehind;
 use super::{Coding, Piece, SourceFile, SourceOptions, content_headers};
 use crate::findings::{FileProblem, Findings, Kind};
-use crate::location::Location;
 use crate::tags::{self, Tag};
 use anyhow::{Context, Result, anyhow, ensure};
+use cli::client::location::Location;
 use cli::client::s3_client::{MAX_OUTAGE, S3Client, refusal};
-use percent_encoding::percent_decode_str;
 use reqwest::Method;
 use reqwest::header::HeaderMap;
-use s3_endpoint::{ForeignStore, S3Answer, S3Endpoint, is_addressable, parse_document};
-use serde::Deserialize;
+use s3_endpoint::{ForeignStore, Listing, S3Answer, S3Endpoint, is_addressable};
 use std::ops::Range;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -24,25 +22,6 @@ pub(crate) struct SourceBucket {
     pub(crate) is_minio: bool,
     left_behind: LeftBehind,
     failures: Failures,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Listing {
-    #[serde(default)]
-    contents: Vec<Listed>,
-    is_truncated: bool,
-    next_continuation_token: Option<String>,
-    encoding_type: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Listed {
-    key: String,
-    size: u64,
-    e_tag: String,
-    last_modified: String,
 }
 
 impl SourceBucket {
@@ -139,7 +118,7 @@ impl SourceBucket {
                 .list(token.as_deref())
                 .with_context(|| format!("listing {}", self.describe()))?;
             for listed in page.contents {
-                let key = listed_key(listed.key, page.encoding_type.as_deref())?;
+                let key = listed.key;
                 let name = key
                     .strip_prefix(&self.location.prefix)
                     .context("the store lists a key outside the prefix")?;
@@ -261,18 +240,8 @@ impl SourceBucket {
             .prepare(Method::GET, &self.location.bucket)
             .query(&query);
         let request = request.query(token.map(|token| ("continuation-token", token)).as_slice());
-        parse_document(&request.persistent().send()?.body)
+        Listing::parse(&request.persistent().send()?.body)
     }
-}
-
-/// A key as a listing with this `EncodingType` means it.
-pub(crate) fn listed_key(key: String, encoding: Option<&str>) -> Result<String> {
-    Ok(match encoding {
-        Some("url") => percent_decode_str(&key.replace('+', " "))
-            .decode_utf8()?
-            .into_owned(),
-        _ => key,
-    })
 }
 
 /// Whether an answer says that it has other bytes than this range of the stored object. Their lengths can be equal.

@@ -3,11 +3,11 @@
 use super::failover::Standing;
 use super::replication::FarSide;
 use super::sides::ask;
-use crate::location::Location;
 use crate::workers::join;
 use crate::{Version, versions};
 use anyhow::{Context, Result, bail, ensure};
 use cli::arguments::names::parse_number;
+use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
 use cli::output::display::printable;
 use cli::output::json_text::write_json;

@@ -2,9 +2,9 @@
 
 use super::mirror::{Mirror, Transfers};
 use super::replication::FarSide;
-use crate::location::Location;
 use crate::{Version, versions};
 use anyhow::{Context, Result, bail, ensure};
+use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, persist, refusal};
 use cli::output::json_text::write_json;
 use host::stdout::write_line;

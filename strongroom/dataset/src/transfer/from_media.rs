@@ -1,10 +1,10 @@
 //! `strongroom dataset import` from media, and `strongroom dataset check`. The receiving cluster knows how far it is.
 
 use super::sides::{self, Arrival, Consent, Incoming};
-use crate::location::Location;
 use crate::workers::with_progress;
 use anyhow::Context;
 use anyhow::{Result, anyhow, bail, ensure};
+use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, persist};
 use cli::output::json_text::write_json;
 use host::files::{self, FileAccess};

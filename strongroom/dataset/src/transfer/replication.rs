@@ -6,11 +6,11 @@
 use super::mirror::Transfers;
 use super::round::{Link, Round};
 use super::sides::{self, Consent};
-use crate::location::Location;
 use crate::pace;
 use crate::workers::run_all;
 use anyhow::{Context, Result, bail, ensure};
 use cli::arguments::quota;
+use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, refusal};
 use parking_lot::Mutex;
 use reqwest::Method;

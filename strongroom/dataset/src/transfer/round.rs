@@ -2,10 +2,10 @@
 
 use super::mirror::Transfers;
 use super::sides::{self, Consent, EarlierBuild, Incoming, Outgoing, PackCursor, ask};
-use crate::location::Location;
 use crate::pace::Pace;
 use crate::versions;
 use anyhow::{Context, Result, ensure};
+use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, persist, refusal};
 use host::size::size;
 use host::stdout::{write_exact, write_line};

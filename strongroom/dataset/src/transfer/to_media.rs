@@ -2,11 +2,11 @@
 
 use super::mirror::Transfers;
 use super::sides::{self, LedgerEntry, Outgoing, PackCursor};
-use crate::location::Location;
 use crate::workers::with_progress;
 use anyhow::Context;
 use anyhow::{Result, bail, ensure};
 use cli::arguments::quota;
+use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, persist, refusal};
 use cli::output::json_text::write_json;
 use host::size::size;

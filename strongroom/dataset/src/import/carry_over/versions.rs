@@ -1,11 +1,10 @@
 //! ListObjectVersions at any S3 store, key by key.
 
 use crate::source::SourceFile;
-use crate::source::bucket::listed_key;
 use anyhow::{Context, Result, ensure};
 use cli::client::s3_client::S3Client;
 use reqwest::Method;
-use s3_endpoint::parse_document;
+use s3_endpoint::{listed_key, parse_document};
 use serde::Deserialize;
 use std::collections::VecDeque;
 use time::OffsetDateTime;

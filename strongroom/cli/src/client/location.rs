@@ -1,20 +1,20 @@
 //! A bucket and a prefix in it, as the AWS clients write them.
 
+use super::s3_client::{S3Client, refusal};
 use anyhow::{Context, Result, ensure};
-use cli::client::s3_client::{S3Client, refusal};
 use reqwest::Method;
 use std::fmt;
 use std::str::FromStr;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Location {
-    pub(super) bucket: String,
-    pub(super) prefix: String,
+pub struct Location {
+    pub bucket: String,
+    pub prefix: String,
 }
 
 impl Location {
     /// With a slash at the end of the prefix, so that `train` does not mean `training/`, too.
-    pub(super) fn into_folder(mut self) -> Self {
+    pub fn into_folder(mut self) -> Self {
         if !self.prefix.is_empty() && !self.prefix.ends_with('/') {
             self.prefix.push('/');
         }
@@ -22,11 +22,11 @@ impl Location {
     }
 
     /// `BUCKET/KEY` of a name below the prefix.
-    pub(super) fn path_of(&self, name: &str) -> String {
+    pub fn path_of(&self, name: &str) -> String {
         format!("{}/{}{name}", self.bucket, self.prefix)
     }
 
-    pub(super) fn whole_bucket(&self) -> Result<&str> {
+    pub fn whole_bucket(&self) -> Result<&str> {
         let bucket = &self.bucket;
         ensure!(
             self.prefix.is_empty(),
@@ -36,7 +36,7 @@ impl Location {
     }
 
     /// Whether the bucket exists, also if the user may not list all of it.
-    pub(super) fn exists(&self, client: &S3Client) -> Result<bool> {
+    pub fn exists(&self, client: &S3Client) -> Result<bool> {
         match client.request(&Method::HEAD, &self.bucket, &[]) {
             Err(error) => match refusal(&error).map(|it| it.status.as_u16()) {
                 Some(404) => Ok(false),
@@ -52,7 +52,7 @@ impl Location {
     }
 
     /// Makes the bucket unless it exists, and says so: a bucket above the user's label looks like a missing one.
-    pub(super) fn create(&self, client: &S3Client) -> Result<()> {
+    pub fn create(&self, client: &S3Client) -> Result<()> {
         if self.exists(client)? {
             return Ok(());
         }
@@ -72,7 +72,7 @@ impl Location {
     }
 
     /// Whether an object can be in both.
-    pub(super) fn overlaps(&self, other: &Self) -> bool {
+    pub fn overlaps(&self, other: &Self) -> bool {
         self.bucket == other.bucket
             && (self.prefix.starts_with(&other.prefix) || other.prefix.starts_with(&self.prefix))
     }
