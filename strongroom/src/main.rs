@@ -7,6 +7,7 @@
 //! console/       the cluster in a browser; runs commands
 //! deployer/      a cluster from one file, over SSH; upgrades
 //! dataset/       imports, compares, exports and replicates data sets
+//! mount/         a data set version as a read-only folder
 //! commands/      all other commands, with a crate for each subject
 //! cli/           what commands share: their client, their arguments and their output
 //! server/        one server as a process, or all of them in `strongroom dev`
@@ -150,6 +151,8 @@ enum Command {
     Label(access_commands::label::Options),
     /// Let LDAP or an OpenID Connect provider give people their role and label; sign people out
     Directory(access_commands::directory::Options),
+    /// Show a data set version as a read-only folder, until Ctrl-C
+    Mount(mount::Options),
     /// Log in with your organisation's directory, for all AWS clients; needs no access key
     Login(access_commands::login::Options),
     /// Remove your login from your home folder
@@ -262,6 +265,7 @@ fn run(command: Command) -> Result<Exit> {
         Command::Unseal(options) => setup_commands::keys::root_key::unseal(&options),
         Command::Support(options) => cluster_commands::state::support::run(options),
         Command::Dataset(options) => dataset::run(options),
+        Command::Mount(options) => mount::run(options),
         Command::Site(options) => bucket_commands::site::run(options),
         Command::Tenant(options) => access_commands::tenant::run(options),
         Command::User(options) => access_commands::user::run(options),

@@ -7,6 +7,7 @@ docs/design/life.md explains it. The parts, from the top:
     steps/         what users do, and the claims that they check
     life, judge    the two sites with their model; reads everything after each step
     sessions       tries the sessions and tokens of a directory's people after each step
+    mounts         reads through the mount of a data set version after each step
     model, people  what each name should show; whom the directory signs in
     provider       signs the people's tokens
     ground, site   the processes, and the commands and S3 clients that reach them

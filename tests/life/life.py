@@ -10,6 +10,7 @@ from . import contents, ground
 from .findings import Ended, Finding, Promise, expected_failures
 from .judge import judge
 from .model import Bucket, Entry, Hall
+from .mounts import MountedVersion, judge_mount
 from .s3 import Response
 from .sessions import judge_sessions
 from .site import PATIENCE, Answer, Site, until
@@ -36,6 +37,8 @@ class Life:
         # What lies on the stewards' desk, by name: deliveries and media.
         self.deliveries: dict[str, dict[str, Entry]] = {}
         self.media: dict[str, Any] = {}
+        # By site.
+        self.mounts: dict[str, MountedVersion] = {}
 
     def record(self, text: str) -> None:
         self.transcript += [f"    # {line}" for line in text.splitlines()]
@@ -67,6 +70,7 @@ class Life:
         for site in self.halls:
             judge(self, site)
             judge_sessions(self, site)
+            judge_mount(self, site)
 
     def open(self, name: str) -> Hall:
         if name not in self.halls:

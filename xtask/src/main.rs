@@ -21,6 +21,7 @@ mod life;
 mod many;
 mod migration;
 mod monitoring;
+mod mount;
 mod npm;
 mod panics;
 mod parts;
@@ -177,6 +178,8 @@ enum Command {
     SignIn(sign_in::Options),
     /// Carry data between two clusters, on FAT images and over https, while both are killed
     Transfers,
+    /// Try `strongroom mount` on a cluster of processes, also with torchvision and transformers
+    Mount,
     /// Build the program with a FIPS module, and store and read objects with it
     Fips,
     /// Install the Python package with PyTorch and other libraries, and test it with them
@@ -271,6 +274,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
         Command::Chart => chart::test(),
         Command::SignIn(options) => sign_in::test(&options),
         Command::Transfers => transfers::test(),
+        Command::Mount => mount::command(),
         Command::Fips => fips::test(),
         Command::Python => python_package::extras(),
         Command::Wheel => python_package::wheel(),

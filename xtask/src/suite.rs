@@ -20,8 +20,8 @@ use crate::run::{self, cargo};
 use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{
-    clients, console, deny, features, full_disk, half_broken, life, python_lint, python_package,
-    pytorch, times, training, upgrade,
+    clients, console, deny, features, full_disk, half_broken, life, mount, python_lint,
+    python_package, pytorch, times, training, upgrade,
 };
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
@@ -119,7 +119,11 @@ fn with_servers(
     report.go_on(report.tests("whole system", tests.arg(SYSTEM_THREADS).args(skipped)));
     let Environments { python, torch } = environments;
     if let Some(python) = python {
-        report.go_on(half_broken::in_suite(report, workspace, python));
+        // Both wait most of their time.
+        run::both(
+            || report.go_on(half_broken::in_suite(report, workspace, python)),
+            || report.go_on(mount::in_suite(report, workspace, python)),
+        );
         clients(report, workspace, python);
     }
     run::both(

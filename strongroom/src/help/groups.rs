@@ -24,6 +24,12 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     },
     Group {
+        heading: "Reading (for training jobs)",
+        commands: &[
+            ("mount", &["s3://corpus--v3 /tmp/corpus", "s3://corpus--v3/train /tmp/train --cache /scratch --cache-size 1TB"]),
+        ],
+    },
+    Group {
         heading: "Data sets (for stewards)",
         commands: &[
             ("dataset", &[

@@ -10,13 +10,14 @@ use strongroom_tests::place;
 use subject::Subject;
 
 /// Commands that are not in the table, and why.
-const EXCEPTIONS: [(&str, &str); 10] = [
+const EXCEPTIONS: [(&str, &str); 11] = [
     ("dev", "starts one of the two clusters"),
     ("init", "makes the other cluster"),
     ("node add", "only for dev: other servers join with tokens"),
     ("deploy", "needs machines: processes::deployed"),
     ("upgrade", "restarts machines: processes::deployed"),
     ("console", "does not end: cargo xtask console"),
+    ("mount", "does not end: cargo xtask mount"),
     ("root-key vault", "needs Vault: cargo xtask root-keys"),
     ("root-key pkcs11", "needs an HSM: cargo xtask root-keys"),
     ("root-key program", "needs one: cargo xtask root-keys"),

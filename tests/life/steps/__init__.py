@@ -16,6 +16,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     half_broken,
     media,
     mirrors,
+    mounting,
     objects,
     replication,
     slips,
@@ -61,6 +62,7 @@ KINDS = {
     "recoding": Kind(2),
     "drains": Kind(1),
     "directories": Kind(0, ("access", "labels", "backups"), every=7),
+    "mounts": Kind(0, ("datasets", "access", "labels", "shards", "erasure"), every=12),
 }
 # These are taken at the end of a life, in this order, for as long as one can be.
 ENDING = (
@@ -69,6 +71,7 @@ ENDING = (
     destruction.finish_destruction,
     upkeep.await_recoding,
     upkeep.finish_drain,
+    mounting.unmount,
 )
 
 

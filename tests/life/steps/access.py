@@ -25,8 +25,8 @@ def share(life: Life, bucket: Bucket, is_shared: bool) -> None:
     statement = {
         "Effect": "Allow",
         "Principal": {"AWS": "arn:aws:iam:::user/reader"},
-        "Action": "s3:GetObject",
-        "Resource": f"arn:aws:s3:::{bucket.name}/*",
+        "Action": ["s3:GetObject", "s3:ListBucket"],
+        "Resource": [f"arn:aws:s3:::{bucket.name}{below}" for below in ("", "/*")],
     }
     policy = json.dumps({"Version": "2012-10-17", "Statement": statement})
     if is_shared:

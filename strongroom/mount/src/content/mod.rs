@@ -1,0 +1,281 @@
+//! The bytes of files, and the permission to read them.
+//!
+//! ```text
+//! open, read --> what is missing or will be needed --> fetcher --> cluster, cache
+//!                blocks.rs, leases.rs, trails.rs
+//! ```
+//!
+//! Bytes and permission are separate: [`Content::read`] returns what memory or the cache have. The caller hands bytes
+//! on only while [`Content::is_leased`]. Every method that waits goes on trying, so the caller limits the time.
+
+mod blocks;
+mod fetcher;
+mod leases;
+mod trails;
+
+use crate::cache::Cache;
+use crate::failure::{Failure, persist};
+use crate::ids::{BLOCK_BYTES, File, Inode};
+use crate::lease::{LeaseTerms, Moment};
+use crate::names::Names;
+use crate::version::Version;
+use blocks::Need;
+use bytes::Bytes;
+use fetcher::{Fetcher, Lane, Order, REQUEST_BLOCKS, REQUEST_ITEMS, State};
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::oneshot;
+use trails::{Trails, Window};
+
+/// A file of up to so many blocks is *small*: it is fetched whole. Of others, an open fetches the first block.
+const SMALL_BLOCKS: u64 = 4;
+/// 64 MiB for one reader of a large file, and 128 MiB for all.
+const STREAM_WINDOW: Window = Window {
+    each: 256,
+    all: 512,
+    together: REQUEST_BLOCKS,
+};
+/// For all walks through folders.
+const WALK_BYTES: u64 = 96 << 20;
+/// For one walk.
+const WALK_FILES: u64 = 1024;
+
+pub(crate) struct Content {
+    fetcher: Arc<Fetcher>,
+    walks: Mutex<Trails>,
+    streams: Mutex<Trails>,
+    /// Files that were opened before. The kernel may still have their pages.
+    opened: Mutex<HashSet<Inode>>,
+    /// Whether it had lost the pages of the last such file. If not, their bytes are not fetched before it asks.
+    kernel_forgets: AtomicBool,
+}
+
+impl Content {
+    pub(crate) fn new(version: Arc<Version>, cache: Option<Cache>, terms: LeaseTerms) -> Self {
+        Self {
+            fetcher: Fetcher::start(version, cache, terms),
+            walks: Mutex::default(),
+            streams: Mutex::default(),
+            opened: Mutex::default(),
+            kernel_forgets: AtomicBool::new(false),
+        }
+    }
+
+    /// Begins to fetch what the reader of a file will want: its first bytes, and the next files of a walk. Returns
+    /// whether the file was opened before.
+    pub(crate) fn prepare(&self, names: &Arc<Names>, file: &Arc<File>) -> bool {
+        let mut order = Order::default();
+        self.claim_beginning(
+            (&mut self.fetcher.state.lock(), &mut order),
+            file,
+            Need::Now,
+        );
+        self.fetcher.send(order, Lane::Shared);
+        let is_new = self.opened.lock().insert(file.inode);
+        if let Some(cache) = self.fetcher.cache.as_ref().filter(|_| is_new) {
+            cache.note_new_file(file);
+        }
+        let next = self.next_files(names, file);
+        if !next.is_empty() {
+            let (mut state, mut order) = (self.fetcher.state.lock(), Order::default());
+            for file in &next {
+                self.claim_beginning((&mut state, &mut order), file, Need::Ahead);
+            }
+            drop(state);
+            self.fetcher.send(order, Lane::Own);
+        }
+        !is_new
+    }
+
+    /// A file that was opened before is closed again. `was_read`: the kernel has asked for its bytes.
+    pub(crate) fn note_reuse(&self, was_read: bool) {
+        self.kernel_forgets.store(was_read, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_leased(&self, file: Inode) -> bool {
+        let state = self.fetcher.state.lock();
+        state.leases.verdict(file, Moment::now()) == Some(Ok(()))
+    }
+
+    /// Waits until the file has a lease.
+    pub(crate) async fn permit(&self, file: &Arc<File>) -> Result<(), Failure> {
+        persist(|earlier| self.try_permit(file, lane_after(earlier))).await
+    }
+
+    /// Asks for those leases of open files that end soon.
+    pub(crate) fn renew(&self, files: &[Arc<File>]) {
+        let (mut state, mut order) = (self.fetcher.state.lock(), Order::default());
+        let now = Moment::now();
+        for file in files {
+            if state.leases.begin_renewal(file.inode, now) {
+                order.ask_for_lease(&mut state, file);
+            }
+        }
+        drop(state);
+        self.fetcher.send(order, Lane::Renewal);
+    }
+
+    /// All bytes of a range, which is inside the file and not empty.
+    pub(crate) async fn read(
+        &self,
+        file: &Arc<File>,
+        range: Range<u64>,
+    ) -> Result<Vec<Bytes>, Failure> {
+        let numbers = range.start / BLOCK_BYTES..range.end.div_ceil(BLOCK_BYTES);
+        let attempt = |earlier| self.try_read(file, numbers.clone(), earlier);
+        let mut pieces = persist(attempt).await?;
+        let mut state = self.fetcher.state.lock();
+        for (number, piece) in numbers.zip(&mut pieces) {
+            let within = |position: u64| {
+                let offset = position.saturating_sub(number * BLOCK_BYTES);
+                usize::try_from(offset).map_or(piece.len(), |it| it.min(piece.len()))
+            };
+            *piece = piece.slice(within(range.start)..within(range.end));
+            state.blocks.note_taken(file.block(number), piece.len());
+        }
+        Ok(pieces)
+    }
+
+    async fn try_permit(&self, file: &Arc<File>, lane: Lane) -> Result<(), Failure> {
+        loop {
+            let (mut order, (sender, answer)) = (Order::default(), oneshot::channel());
+            {
+                let mut state = self.fetcher.state.lock();
+                if let Some(verdict) = state.leases.verdict(file.inode, Moment::now()) {
+                    return verdict;
+                }
+                if !state.asked.contains_key(&file.inode) {
+                    order.ask_for_lease(&mut state, file);
+                }
+                state.asked.entry(file.inode).or_default().push(sender);
+            }
+            self.fetcher.send(order, lane);
+            // A slow answer may bring a lease that has ended already.
+            answer.await.expect("each question is answered")?;
+        }
+    }
+
+    async fn try_read(
+        &self,
+        file: &Arc<File>,
+        numbers: Range<u64>,
+        earlier: u32,
+    ) -> Result<Vec<Bytes>, Failure> {
+        let (mut order, mut arrivals) = (Order::default(), Vec::new());
+        {
+            let mut state = self.fetcher.state.lock();
+            if let Some(Err(failure)) = state.leases.verdict(file.inode, Moment::now()) {
+                return Err(failure);
+            }
+            for number in numbers.clone() {
+                let one = number..number + 1;
+                self.fetcher
+                    .claim((&mut state, &mut order), file, one, Need::Now);
+                arrivals.push(state.blocks.wait_for(file.block(number)));
+            }
+            if is_small(file) && !order.is_empty() {
+                let rest = numbers.end..file.block_count();
+                self.fetcher
+                    .claim((&mut state, &mut order), file, rest, Need::Ahead);
+            }
+        }
+        self.fetcher.send(order, lane_after(earlier));
+        if !is_small(file) && earlier == 0 {
+            self.read_ahead(file, numbers);
+        }
+        let mut blocks = Vec::with_capacity(arrivals.len());
+        for arrival in arrivals {
+            blocks.push(arrival.await.expect("each claim is settled")?);
+        }
+        Ok(blocks)
+    }
+
+    fn read_ahead(&self, file: &Arc<File>, numbers: Range<u64>) {
+        for number in numbers {
+            let (place, now) = ((number, file.block_count()), Moment::now());
+            let ahead = self
+                .streams
+                .lock()
+                .step(file.inode, place, STREAM_WINDOW, now);
+            if !ahead.is_empty() {
+                let (mut state, mut order) = (self.fetcher.state.lock(), Order::default());
+                self.fetcher
+                    .claim((&mut state, &mut order), file, ahead, Need::Ahead);
+                drop(state);
+                self.fetcher.send(order, Lane::Own);
+            }
+        }
+    }
+
+    /// Claims what an open needs: a lease, and the first bytes unless the kernel is likely to have them.
+    fn claim_beginning(
+        &self,
+        (state, order): (&mut State, &mut Order),
+        file: &Arc<File>,
+        need: Need,
+    ) {
+        let verdict = state.leases.verdict(file.inode, Moment::now());
+        if let Some(Err(_)) = verdict {
+            return;
+        }
+        if self.kernel_forgets.load(Ordering::Relaxed) || !self.opened.lock().contains(&file.inode)
+        {
+            self.fetcher
+                .claim((state, order), file, beginning(file), need);
+        }
+        if verdict.is_none() && !state.asked.contains_key(&file.inode) {
+            order.ask_for_lease(state, file);
+        }
+    }
+
+    /// The files to read ahead, if this one continues a walk through its folder.
+    fn next_files(&self, names: &Arc<Names>, file: &File) -> Vec<Arc<File>> {
+        let tree = names.tree();
+        let node = tree.node(file.inode);
+        let (folder, Some(position)) = (node.parent, node.position) else {
+            return Vec::new();
+        };
+        let children = &tree
+            .listing(folder)
+            .expect("the file has a position")
+            .children;
+        let all = WALK_BYTES / file.bytes_of(&beginning(file)).end.max(1);
+        let window = Window {
+            each: WALK_FILES.min(all / 2),
+            all,
+            together: REQUEST_ITEMS as u64,
+        };
+        let place = (position.into(), children.len() as u64);
+        let ahead = self.walks.lock().step(folder, place, window, Moment::now());
+        let ahead = ahead.filter_map(|position| children.get(usize::try_from(position).ok()?));
+        let files = ahead.filter(|inode| !tree.node(**inode).is_folder);
+        let files = Vec::from_iter(files.map(|inode| Arc::new(tree.file(*inode))));
+        drop(tree);
+        if !files.is_empty() {
+            names.list_ahead(folder, position as usize);
+        }
+        files
+    }
+}
+
+fn is_small(file: &File) -> bool {
+    file.block_count() <= SMALL_BLOCKS
+}
+
+fn beginning(file: &File) -> Range<u64> {
+    0..if is_small(file) {
+        file.block_count()
+    } else {
+        1
+    }
+}
+
+fn lane_after(earlier_attempts: u32) -> Lane {
+    match earlier_attempts {
+        0 => Lane::Shared,
+        _ => Lane::Own,
+    }
+}

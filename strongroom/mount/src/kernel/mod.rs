@@ -1,0 +1,125 @@
+//! The mount as the kernel sees it.
+//!
+//! ```text
+//! requests.rs      answers lookups, listings, opens and reads
+//! patience.rs      gives up a request that waits
+//! open_files.rs    renews the leases of open files, and drops their pages
+//! mount_point.rs   the folder before and after
+//! signals.rs       what ends a mount
+//! ```
+
+pub(crate) mod mount_point;
+mod open_files;
+mod patience;
+mod requests;
+pub(crate) mod signals;
+
+use crate::content::Content;
+use crate::lease::LeaseTerms;
+use crate::names::Names;
+use anyhow::{Context, Result, anyhow};
+use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
+use open_files::OpenFiles;
+use requests::Requests;
+use std::io;
+use std::path::Path;
+use std::process::Child;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use types::background::essential;
+
+/// Threads that read the kernel's requests.
+const MAX_THREADS: usize = 8;
+
+pub(crate) struct MountOptions {
+    pub(crate) allow_other: bool,
+    /// How long a request waits for the cluster.
+    pub(crate) patience: Duration,
+    pub(crate) terms: LeaseTerms,
+}
+
+pub(crate) struct Mount {
+    files: Arc<OpenFiles>,
+    unmounter: SessionUnmounter,
+    ended: oneshot::Receiver<io::Result<()>>,
+    _janitor: Child,
+}
+
+impl Mount {
+    pub(crate) fn begin(
+        folder: &Path,
+        names: Arc<Names>,
+        content: Content,
+        options: MountOptions,
+    ) -> Result<Self> {
+        let folder = mount_point::prepare(folder)?;
+        let janitor = mount_point::start_janitor(&folder)?;
+        let files = OpenFiles::new(content);
+        let requests = Requests::new(names, Arc::clone(&files), options.patience);
+        let session = Session::new(requests, &folder, &config(options.allow_other));
+        let mut session = session.map_err(|error| explained(&error, &folder))?;
+        files.notifier.get_or_init(|| session.notifier());
+        let unmounter = session.unmount_callable();
+        tokio::spawn(essential(
+            "leases",
+            Arc::clone(&files).watch(options.terms.tick),
+        ));
+        let (end, ended) = oneshot::channel();
+        // After an unmount, the session lasts as long as programs have files open.
+        host::process_end::spawn_abandonable(move || drop(end.send(session.run())));
+        Ok(Self {
+            files,
+            unmounter,
+            ended,
+            _janitor: janitor,
+        })
+    }
+
+    /// Returns when somebody else has unmounted the folder, and its last file is closed.
+    pub(crate) async fn unmounted(&mut self) -> Result<()> {
+        (&mut self.ended).await?.context("serving the folder")
+    }
+
+    /// Unmounts, also while files are open. Their reads fail from now on.
+    pub(crate) async fn end(mut self) -> Result<()> {
+        let unmounted = self.unmounter.unmount();
+        self.files.close_all().await;
+        unmounted.context("unmounting the folder")
+    }
+}
+
+fn config(allow_other: bool) -> Config {
+    let mut config = Config::default();
+    config.mount_options = vec![
+        // Every user can read the table of mounts, so it does not name the data set.
+        MountOption::FSName("strongroom".to_owned()),
+        MountOption::RO,
+        MountOption::NoAtime,
+        MountOption::NoDev,
+        MountOption::NoSuid,
+    ];
+    config.acl = match allow_other {
+        true => SessionACL::All,
+        false => SessionACL::Owner,
+    };
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    config.n_threads = Some(cores.min(MAX_THREADS));
+    config
+}
+
+fn explained(error: &io::Error, folder: &Path) -> anyhow::Error {
+    let text = error.to_string();
+    let advice = if error.kind() == io::ErrorKind::NotFound {
+        mount_point::INSTALL
+    } else if text.contains("user_allow_other") {
+        "--allow-other needs that line in /etc/fuse.conf"
+    } else {
+        "you must be able to write to the folder, and a container needs the capability SYS_ADMIN"
+    };
+    anyhow!(
+        "mounting at {}: {}; {advice}",
+        folder.display(),
+        text.trim()
+    )
+}

@@ -1,0 +1,66 @@
+//! When a request that waits for the cluster is given up.
+
+use super::signals::SignalSets;
+use crate::notices::notice;
+use fuser::Errno;
+use rustix::process::Signal;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// A waiting request looks for a reason to give up so often.
+const TICK: Duration = Duration::from_millis(100);
+/// A shorter wait is not interrupted by a signal.
+const INTERRUPTIBLE_AFTER: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum GiveUp {
+    Timeout,
+    Interrupted,
+    Cancelled,
+}
+
+impl From<GiveUp> for Errno {
+    fn from(reason: GiveUp) -> Self {
+        match reason {
+            GiveUp::Timeout | GiveUp::Cancelled => Self::EIO,
+            GiveUp::Interrupted => Self::EINTR,
+        }
+    }
+}
+
+/// Returns when a request of this thread should wait no longer.
+pub(super) async fn run_out(
+    patience: Duration,
+    thread: u32,
+    is_cancelled: impl Fn() -> bool,
+) -> GiveUp {
+    let began = Instant::now();
+    loop {
+        sleep(TICK).await;
+        if is_cancelled() {
+            return GiveUp::Cancelled;
+        }
+        if began.elapsed() >= patience {
+            notice(
+                "a read has failed, because the cluster has not answered in time; --wait sets how long reads wait",
+            );
+            return GiveUp::Timeout;
+        }
+        if began.elapsed() >= INTERRUPTIBLE_AFTER && is_being_stopped(thread) {
+            return GiveUp::Interrupted;
+        }
+    }
+}
+
+/// Whether a thread was killed, or has got Ctrl-C. The kernel lets neither take effect before the mount has answered.
+///
+/// FUSE's own interrupts come for every signal, such as that of a child that has ended. Few programs expect an open or
+/// a page fault to fail for that.
+fn is_being_stopped(thread: u32) -> bool {
+    let sets = SignalSets::of(thread);
+    let is_pending = |signal: Signal| {
+        (sets.has("SigPnd", signal) || sets.has("ShdPnd", signal)) && !sets.has("SigBlk", signal)
+    };
+    // Each signal that ends a process shows as SIGKILL.
+    is_pending(Signal::KILL) || is_pending(Signal::INT)
+}

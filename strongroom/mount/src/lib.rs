@@ -1,0 +1,126 @@
+//! `strongroom mount`: a data set version as a read-only folder. It is a client like any other, with an access key.
+//!
+//! ```text
+//! kernel/      FUSE: answers the kernel, and drops its pages when a file's lease ends
+//! content/     leases and blocks of files: what is asked for, read ahead and kept in memory
+//! names/       the tree of names, from listings
+//! cache/       sealed blocks on a local disk
+//! version/     the two requests to the cluster: a page of a listing, and a batch
+//! ```
+//!
+//! Imports run downwards in this list. What always holds:
+//!
+//! - The kernel gets bytes of a file only while the file has a lease, and loses them when the lease ends. Only a
+//!   gateway's answer about that file gives a lease.
+//! - Every byte belongs to the version with the pinned identity, and to the object with the listed ETag.
+//! - A read returns all its bytes, or an error.
+//! - Nothing readable is written to a disk. Messages name no file.
+//!
+//! `docs/design/mount.md` gives the reasons.
+
+// For its `eprintln!`, which escapes what could steer a terminal.
+#[macro_use]
+extern crate host;
+
+mod cache;
+mod content;
+mod failure;
+mod ids;
+mod kernel;
+mod lease;
+mod names;
+mod notices;
+mod version;
+
+use anyhow::{Context, Result};
+use cache::Cache;
+use cli::client::location::Location;
+use content::Content;
+use host::process_end::{Exit, at_once};
+use kernel::signals::StopSignals;
+use kernel::{Mount, MountOptions, mount_point};
+use lease::LeaseTerms;
+use names::Names;
+use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+use s3_endpoint::S3Endpoint;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use version::Version;
+
+#[derive(clap::Args)]
+pub struct Options {
+    /// The data set version, or a folder in it: s3://corpus--v3 or s3://corpus--v3/train
+    #[arg(value_name = "VERSION")]
+    version: Location,
+    /// Where the files appear. It must be empty, and is made if it is missing
+    folder: PathBuf,
+    /// Keep what was read in this folder, encrypted with a key that ends with the mount
+    #[arg(long, value_name = "DIR", requires = "cache_size")]
+    cache: Option<PathBuf>,
+    /// The most that the cache takes, such as 1TB
+    #[arg(long, value_name = "SIZE", requires = "cache", value_parser = cache::parse_size)]
+    cache_size: Option<u64>,
+    /// Let all users of this host read with your access. The audit then has your name for their reads
+    #[arg(long)]
+    allow_other: bool,
+    /// No read succeeds later than this after access was withdrawn: 5 to 60
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(5..=60))]
+    close_within: u64,
+    /// How long a read waits for a gateway before it fails
+    #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = clap::value_parser!(u32).range(1..))]
+    wait: u32,
+    /// Be the process that unmounts the folder after a mount was killed
+    #[arg(long, hide = true)]
+    janitor: bool,
+}
+
+/// Serves the folder until a signal arrives, or until somebody unmounts it.
+pub fn run(options: Options) -> Result<()> {
+    if options.janitor {
+        return mount_point::be_janitor(&options.folder);
+    }
+    // A core dump would contain plaintext and the cache's keys.
+    set_dumpable_behavior(DumpableBehavior::NotDumpable).context("turning core dumps off")?;
+    // Without the task that ends leases, files would stay readable.
+    types::background::on_essential_panic(|task| {
+        eprintln!("strongroom: the mount stops, because its task \"{task}\" has panicked");
+        at_once(Exit::Failed as u8)
+    });
+    mount_point::require_fuse()?;
+    host::runtime::block_on(serve(options))
+}
+
+async fn serve(options: Options) -> Result<()> {
+    let location = options.version.into_folder();
+    let version = Arc::new(Version::pin(S3Endpoint::of_user()?, &location).await?);
+    let cache = options.cache.zip(options.cache_size);
+    let cache = cache.map(|(folder, size)| Cache::create(&folder, size));
+    let terms = LeaseTerms::closing_within(Duration::from_secs(options.close_within));
+    let content = Content::new(Arc::clone(&version), cache.transpose()?, terms);
+    let names = Names::new(Arc::clone(&version), location.prefix.clone(), terms);
+
+    let mut signals = StopSignals::new()?;
+    let mount_options = MountOptions {
+        allow_other: options.allow_other,
+        patience: Duration::from_secs(options.wait.into()),
+        terms,
+    };
+    let mut mount = Mount::begin(&options.folder, names, content, mount_options)?;
+    let (folder, identity) = (options.folder.display(), version.identity());
+    let served = async {
+        host::stdout::write_line(&format!(
+            "{location} is mounted at {folder}; its identity is {identity}"
+        ))?;
+        tokio::select! {
+            () = signals.received() => Ok(()),
+            ended = mount.unmounted() => ended,
+        }
+    };
+    let ended = served.await.and(mount.end().await);
+    // The threads of FUSE need the runtime until the end, and a read of the cache may hang.
+    if let Err(error) = &ended {
+        eprintln!("strongroom: {error:#}");
+    }
+    at_once(ended.map_or(Exit::Failed, |()| Exit::Done) as u8)
+}

@@ -1,0 +1,206 @@
+//! The data set version in the cluster. Each request is sent once; callers repeat it.
+//!
+//! A name can be used again, so each line of a batch names the version's identity, and each listing must state it.
+
+mod entries;
+
+pub(crate) use entries::Entries;
+
+use crate::failure::Failure;
+use crate::ids::File;
+use crate::notices::notice;
+use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
+use cli::client::location::Location;
+use cli::client::s3_client::{is_transient, refusal};
+use reqwest::Method;
+use s3_endpoint::{CredentialError, Listing, S3Answer, S3Endpoint, S3Response, TIMEOUT};
+use serde::Serialize;
+use std::ops::Range;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const IDENTITY: &str = "x-strongroom-dataset-identity";
+const GONE: &str = "the data set version was removed, or your label does not cover it any more";
+/// A request is given up when nothing arrives for so long. A busy gateway lets a batch wait for up to 50 s.
+const SILENCE: Duration = Duration::from_secs(55);
+
+pub(crate) struct Version {
+    endpoint: S3Endpoint,
+    bucket: String,
+    identity: String,
+}
+
+/// An item of a batch.
+#[derive(Serialize)]
+struct Line<'a> {
+    key: &'a str,
+    identity: &'a str,
+    current_etag: &'a str,
+    range: [u64; 2],
+    /// Its number, so that the tar needs no long names.
+    name: String,
+}
+
+impl Version {
+    /// Finds the version, and fixes its identity.
+    pub(crate) async fn pin(endpoint: S3Endpoint, location: &Location) -> Result<Self> {
+        let Location { bucket, prefix } = location;
+        let answer = match list(&endpoint, bucket, prefix, 1, None).await {
+            Err(error) if refusal(&error).is_some_and(|it| it.code == "NoSuchBucket") => bail!(
+                "there is no {bucket}, or your label does not cover it; `strongroom dataset ls s3://{}` lists the versions",
+                bucket.rsplit_once("--v").map_or(&**bucket, |(of, _)| of)
+            ),
+            answer => answer.with_context(|| format!("listing {location}"))?,
+        };
+        let Some(identity) = identity_of(&answer) else {
+            bail!(
+                "{bucket} is no data set version, and only a version can be mounted. \
+                 `strongroom dataset ls s3://{bucket}` lists its versions. \
+                 `strongroom dataset tag s3://{bucket} v1` makes one, which you mount as s3://{bucket}--v1"
+            );
+        };
+        let page = Listing::parse(&answer.body)?;
+        ensure!(
+            prefix.is_empty() || !page.contents.is_empty() || !page.common_prefixes.is_empty(),
+            "{bucket} has no folder {prefix}; `aws s3 ls s3://{bucket}/` shows what it has"
+        );
+        Ok(Self {
+            identity: identity.to_owned(),
+            bucket: bucket.clone(),
+            endpoint,
+        })
+    }
+
+    pub(crate) fn identity(&self) -> &str {
+        &self.identity
+    }
+
+    /// Up to `limit` objects and folders that begin with `prefix`.
+    pub(crate) async fn list(
+        &self,
+        prefix: &str,
+        limit: u32,
+        token: Option<&str>,
+    ) -> Result<Listing, Failure> {
+        let answer = list(&self.endpoint, &self.bucket, prefix, limit, token).await;
+        let answer = answer.map_err(|error| failure(&error))?;
+        if identity_of(&answer) != Some(&self.identity) {
+            return Err(noticed(Failure::Refused(GONE.into())));
+        }
+        let page = Listing::parse(&answer.body).ok().filter(|page| {
+            let keys = page.contents.iter().map(|it| &it.key);
+            let mut keys = keys.chain(page.common_prefixes.iter().map(|it| &it.prefix));
+            keys.all(|key| key.starts_with(prefix))
+                && page.is_truncated == page.next_continuation_token.is_some()
+        });
+        page.ok_or_else(|| garbled("a listing"))
+    }
+
+    /// Asks for ranges of files. An empty range only asks for permission.
+    pub(crate) async fn read(
+        &self,
+        ranges: Vec<(&File, Range<u64>)>,
+    ) -> Result<Entries<S3Response>, Failure> {
+        let mut lines = Vec::new();
+        for (number, (file, range)) in ranges.into_iter().enumerate() {
+            let line = Line {
+                key: &file.key,
+                identity: &self.identity,
+                current_etag: &file.etag,
+                range: [range.start, range.end - range.start],
+                name: number.to_string(),
+            };
+            serde_json::to_writer(&mut lines, &line).expect("a line is JSON");
+            lines.push(b'\n');
+        }
+        let query = [("batch", ""), ("missing", "mark")];
+        let (method, body) = (Method::POST, (lines.into(), TIMEOUT));
+        let opening = self.endpoint.open(&method, &self.bucket, &query, &[], body);
+        let response = unless_silent(opening).await;
+        Ok(Entries::new(response.map_err(|error| failure(&error))?))
+    }
+}
+
+impl entries::Body for S3Response {
+    async fn next_piece(&mut self) -> Result<Option<Bytes>, Failure> {
+        let piece = unless_silent(self.chunk()).await;
+        piece.map_err(|error| failure(&error))
+    }
+}
+
+async fn list(
+    endpoint: &S3Endpoint,
+    bucket: &str,
+    prefix: &str,
+    limit: u32,
+    token: Option<&str>,
+) -> Result<S3Answer> {
+    let limit = limit.to_string();
+    let mut query = vec![
+        ("list-type", "2"),
+        ("encoding-type", "url"),
+        ("delimiter", "/"),
+        ("prefix", prefix),
+        ("max-keys", &limit),
+    ];
+    query.extend(token.map(|token| ("continuation-token", token)));
+    unless_silent(endpoint.send(&Method::GET, bucket, &query, Bytes::new())).await
+}
+
+fn identity_of(answer: &S3Answer) -> Option<&str> {
+    answer.headers.get(IDENTITY)?.to_str().ok()
+}
+
+async fn unless_silent<T>(step: impl Future<Output = Result<T>>) -> Result<T> {
+    let done = timeout(SILENCE, step).await;
+    done.context("the gateway does not answer")?
+}
+
+/// Why a whole request has failed.
+fn failure(error: &anyhow::Error) -> Failure {
+    noticed(match refusal(error) {
+        Some(it) if it.code == "NoSuchBucket" => Failure::Refused(GONE.into()),
+        // During an upgrade, the next attempt may reach a newer one.
+        Some(it) if it.to_string().contains("unknown field") => {
+            Failure::Unavailable("a gateway is too old for `mount`; upgrade the cluster".into())
+        }
+        Some(it) if it.is_transient() => Failure::Unavailable(it.to_string().into()),
+        Some(it) => Failure::Refused(it.to_string().into()),
+        None if error.is::<CredentialError>() => match is_transient(error) {
+            true => Failure::Unavailable(format!("{error:#}").into()),
+            false => Failure::Refused(format!("{error:#}").into()),
+        },
+        None => {
+            // The errors of `reqwest` quote the URL, which has the prefix of a listing.
+            let causes = error.chain().filter(|it| !it.is::<reqwest::Error>());
+            let causes: Vec<_> = causes.map(ToString::to_string).collect();
+            Failure::Unavailable(causes.join(": ").into())
+        }
+    })
+}
+
+/// Why an item of a batch is missing, by the code of its mark.
+fn failure_of_item(code: &str) -> Failure {
+    noticed(match code {
+        "ObjectErased" => Failure::Erased,
+        "PreconditionFailed" => Failure::Rewritten,
+        "NoSuchBucket" => Failure::Refused(GONE.into()),
+        // A version loses no object, so the caller may not read this one.
+        "NoSuchKey" => Failure::Refused("you may not read a file".into()),
+        "InvalidRequest" => Failure::Refused(
+            "a file needs its owner's key (SSE-C), which a mount cannot send".into(),
+        ),
+        code => Failure::Refused(code.into()),
+    })
+}
+
+fn garbled(what: &str) -> Failure {
+    let text = format!("the answer to {what} is incomplete or malformed");
+    noticed(Failure::Unavailable(text.into()))
+}
+
+fn noticed(failure: Failure) -> Failure {
+    notice(&failure);
+    failure
+}

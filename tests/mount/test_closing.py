@@ -1,0 +1,208 @@
+"""No read succeeds after its time: not of a cached, an open or a mapped file."""
+
+import contextlib
+import errno
+import io
+import os
+import signal
+import subprocess
+import sys
+import tarfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from conftest import sleep_until
+from life.mounts import CLOSE_WITHIN
+from life.s3 import keys_of
+from life.site import until
+
+MIB = 1 << 20
+BODY = bytes(range(256)) * 1200
+CACHE = ("--cache", "cache", "--cache-size", "1GB")
+# For each line of its input, it prints a byte of the mapped file. The file itself is closed.
+MAPPER = """
+import mmap, sys
+with open(sys.argv[1], "rb") as file:
+    mapped = mmap.mmap(file.fileno(), 0, flags=int(sys.argv[2]), prot=mmap.PROT_READ)
+for line in sys.stdin:
+    print(mapped[int(line)], flush=True)
+"""
+
+
+class Mapper:
+    def __init__(self, path, flags=1):
+        command = [sys.executable, "-c", MAPPER, path, str(flags)]
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        self.process = subprocess.Popen(command, text=True, bufsize=1, **pipes)
+
+    def read(self, offset):
+        """`None`: the process has died of SIGBUS."""
+        self.process.stdin.write(f"{offset}\n")
+        if line := self.process.stdout.readline():
+            return int(line)
+        assert self.process.wait() == -signal.SIGBUS
+        return None
+
+
+class Reader:
+    """Has read `cached`, and holds `open` and `mapped`."""
+
+    def __init__(self, folder, cached="cached", held="open", mapped="mapped"):
+        self.cached, self.file = folder / cached, os.open(folder / held, os.O_RDONLY)
+        # MAP_SHARED, and MAP_PRIVATE as safetensors has it.
+        self.mappers = [Mapper(folder / mapped, flags) for flags in (1, 2)]
+        assert self.successes() == ["cached", "open", "mapped", "mapped"]
+
+    def successes(self):
+        found = []
+        with contextlib.suppress(OSError):
+            found += ["cached"] * bool(self.cached.read_bytes())
+        with contextlib.suppress(OSError):
+            found += ["open"] * bool(os.pread(self.file, 100, 0))
+        return found + ["mapped" for it in self.mappers if it.read(7) is not None]
+
+
+def secrets():
+    return dict.fromkeys(("secret/cached", "secret/open", "secret/mapped", "other"), BODY)
+
+
+def test_withdrawn_access_closes_files(hall, mount):
+    """Method: each way of withdrawing has its own bucket and reader, and all wait together."""
+    ways = {
+        "key": lambda _, user: hall.must(f"key disable {keys_of(user).id}"),
+        "deny": lambda bucket, user: hall.share(bucket, user, "secret/*"),
+        "label": lambda bucket, _: hall.must(f"bucket relabel {bucket} 'level 1'"),
+        "nothing": lambda *_: None,
+    }
+    scenes = {}
+    for way, withdraw in ways.items():
+        bucket = hall.version(secrets())
+        user = hall.reader_of(bucket)
+        mounted = mount(f"s3://{bucket}--v1", *CACHE, profile=user)
+        assert sorted(os.listdir(mounted.folder)) == ["other", "secret"]
+        reader = Reader(mounted.folder / "secret")
+        scenes[way] = (mounted, reader, withdraw, bucket, user)
+
+    def successes_afterwards(way):
+        _, reader, withdraw, *whose = scenes[way]
+        withdraw(*whose)
+        time.sleep(CLOSE_WITHIN)
+        return len(reader.successes())
+
+    with ThreadPoolExecutor(len(ways)) as pool:
+        assert [*pool.map(successes_afterwards, ways)] == [0, 0, 0, 4]
+    assert not any("secret" in mounted.log.read_text() for mounted, *_ in scenes.values())
+    for way in ("key", "label"):
+        with pytest.raises(PermissionError):
+            os.listdir(scenes[way][0].folder)
+
+    mounted, reader, _, bucket, user = scenes["deny"]
+    assert (mounted.folder / "other").read_bytes() == BODY
+    hall.share(bucket, user, "nothing")
+    time.sleep(1.1)
+    assert os.pread(reader.file, len(BODY), 0) == BODY
+
+
+def test_a_name_that_is_used_again_is_another_version(hall, mount):
+    bucket = hall.version({"a": BODY, "unseen/b": BODY})
+    folder = mount(f"s3://{bucket}--v1").folder
+    (folder / "a").stat()
+    hall.must(f"dataset rm s3://{bucket} v1")
+    hall.must(f"dataset tag s3://{bucket} v1")
+    for name in ("a", "unseen/b"):
+        with pytest.raises(PermissionError):
+            (folder / name).read_bytes()
+
+
+def shard(members):
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w") as archive:
+        for name, body in members.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(body)
+            archive.addfile(member, io.BytesIO(body))
+    return out.getvalue()
+
+
+def test_an_erasure_closes_objects_and_shards(hall, mount):
+    members = {"1.jpg": b"first", "2.jpg": BODY * 8, "3.jpg": b"third"}
+    bucket = hall.version({"record": BODY, "other": BODY, "shard.tar": shard(members)})
+    folder = mount(f"s3://{bucket}--v1", *CACHE).folder
+    readers = [Reader(folder, *[name] * 3) for name in ("record", "shard.tar")]
+    targets = f"--erase {bucket}/record --erase-member {bucket}/shard.tar 2.jpg"
+    assert hall.both(f"destroy begin --reason request --after 1h {targets}").ok
+    number = hall.must("metadata time add 61m --reason wait --json").json()["number"]
+    hall.must(f"metadata time approve {number} 61m", operator=2)
+
+    def get(key):
+        return hall.s3("steward0").call("get_object", 60, Bucket=f"{bucket}--v1", Key=key)
+
+    def is_erased():
+        hall.ask(f"dataset redact s3://{bucket}/shard.tar")
+        return get("record").status == 410 and BODY not in get("shard.tar").fields["Body"]
+
+    assert until(is_erased)
+    time.sleep(CLOSE_WITHIN)
+    assert [it.successes() for it in readers] == [[], []]
+    assert (folder / "other").read_bytes() == BODY
+
+    again = mount(f"s3://{bucket}--v1").folder
+    with open(again / "shard.tar", "rb") as file:
+        assert os.pread(file.fileno(), 100, MIB) == bytes(100)
+        assert file.read() == get("shard.tar").fields["Body"]
+    with pytest.raises(OSError) as refused:
+        (again / "record").read_bytes()
+    assert refused.value.errno == errno.ESTALE
+
+
+def test_without_a_gateway_reads_wait_and_then_fail(hall, mount, gateways):
+    large = BODY * 100
+    bucket = hall.version(secrets() | {"large": large})
+    impatient = mount(f"s3://{bucket}--v1", *CACHE, "--wait", "1")
+    patient = mount(f"s3://{bucket}--v1", *CACHE).folder / "large"
+    reader, behind = Reader(impatient.folder / "secret"), Mapper(patient)
+    last = len(large) - 1
+    assert behind.read(last) == 255
+    with open(patient, "rb") as file, ThreadPoolExecutor() as pool:
+        hall.service("kill", *gateways)
+        began = time.monotonic()
+        # It holds a page locked that comes before the mapped one.
+        waiting = pool.submit(os.pread, file.fileno(), 100, 10 * MIB)
+        sleep_until(began + CLOSE_WITHIN)
+        mapped = pool.submit(behind.read, last)
+        killed = subprocess.Popen(["cat", patient])
+        try:
+            assert reader.successes() == []
+            assert not waiting.done() and not mapped.done()
+            killed.terminate()
+            assert killed.wait(30) == -signal.SIGTERM
+        finally:
+            hall.service("start", *gateways)
+        assert (waiting.result(), mapped.result()) == (large[10 * MIB :][:100], 255)
+    assert "waiting for the cluster" in impatient.log.read_text()
+
+
+@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGHUP])
+def test_a_mount_that_ends_closes_its_files(hall, mount, stop):
+    mounted = mount(f"s3://{hall.version(secrets())}--v1")
+    reader = Reader(mounted.folder / "secret")
+    mounted.process.send_signal(signal.SIGUSR1)
+    again = 'while cat "$0" >/dev/null; do echo; done'
+    busy = subprocess.Popen(["sh", "-c", again, mounted.folder / "other"], stdout=subprocess.PIPE)
+    assert busy.stdout.readline()
+    mounted.process.send_signal(stop)
+    busy.communicate()
+    assert mounted.process.wait(30) == 0
+    assert (reader.successes(), os.listdir(mounted.folder)) == ([], [])
+
+
+def test_an_open_file_keeps_its_pages_while_it_may_be_read(hall, mount):
+    bucket = hall.version({"model": BODY})
+    user = hall.reader_of(bucket)
+    path = mount(f"s3://{bucket}--v1", profile=user).folder / "model"
+    with path.open("rb") as file:
+        for pause in (CLOSE_WITHIN, 0):
+            assert os.pread(file.fileno(), len(BODY), 0) == BODY
+            time.sleep(pause)
+    assert sum(row["bytes"] for row in hall.reads(user)) == len(BODY)

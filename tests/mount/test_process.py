@@ -1,0 +1,110 @@
+"""How a mount begins and ends, and who may use it."""
+
+import os
+import shutil
+import stat
+import subprocess
+from pathlib import Path
+
+import pytest
+from life.mounts import Mount
+from life.site import mount as mount_volume
+from life.site import shell, until
+
+IS_REAL_ROOT = "4294967295" in Path("/proc/self/uid_map").read_text()
+ADA, BOB = 1001, 1002
+
+
+@pytest.fixture(scope="module")
+def corpus(hall):
+    return hall.version({"train/a": b"text"})
+
+
+def is_mounted(folder):
+    return f"\nstrongroom {folder} " in Path("/proc/self/mounts").read_text()
+
+
+def test_mistakes_say_what_to_do(mount, corpus):
+    for version, advice in (
+        (f"s3://{corpus}", f"strongroom dataset tag s3://{corpus} v1"),
+        (f"s3://{corpus}--v2", f"strongroom dataset ls s3://{corpus}`"),
+        (f"s3://{corpus}--v1/tra", "has no folder tra/"),
+    ):
+        refused = mount(version, must=False)
+        assert refused.process.returncode == 1
+        assert advice in refused.log.read_text()
+    first = mount(f"s3://{corpus}--v1")
+    second = mount(f"s3://{corpus}--v1", home=first.folder.parent, must=False)
+    assert "is not empty" in second.log.read_text()
+
+
+def test_without_fuse_the_error_says_what_to_install(mount, corpus):
+    hide = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /dev && exec "$@"', "sh"]
+    refused = mount(f"s3://{corpus}--v1", before=hide, must=False)
+    assert "apt install fuse3" in refused.log.read_text()
+
+
+def test_a_killed_mount_leaves_no_hung_folder(mount, corpus):
+    killed = mount(f"s3://{corpus}--v1")
+    os.open(killed.folder / "train/a", os.O_RDONLY)
+    killed.process.kill()
+    assert until(lambda: not is_mounted(killed.folder), pause=0.05)
+    assert os.listdir(killed.folder) == []
+
+    # Its janitor is killed, too.
+    killed = mount(f"s3://{corpus}--v1")
+    janitor = subprocess.check_output(["pgrep", "-P", str(killed.process.pid)])
+    shell("kill", "-9", str(int(janitor)), str(killed.process.pid))
+    killed.process.wait()
+    assert is_mounted(killed.folder)
+    again = mount(f"s3://{corpus}--v1", home=killed.folder.parent)
+    assert (again.folder / "train/a").read_text() == "text"
+    shell("umount", again.folder)
+    assert again.process.wait(30) == 0
+
+
+@pytest.fixture
+def shared_host(hall):
+    """What a login node has: users, /dev/fuse for everybody, and the program and a key for Ada."""
+    if not IS_REAL_ROOT:
+        pytest.skip("other users need the real root")
+    home = Path("/mnt")
+    mount_volume(home, 16)
+    home.chmod(0o777)
+    os.mknod(home / "fuse", stat.S_IFCHR, os.stat("/dev/fuse").st_rdev)
+    (home / "fuse").chmod(0o666)
+    (home / "passwd").write_text(f"root:x:0:0::/:/bin/sh\nada:x:{ADA}:{ADA}::/mnt:/bin/sh\n")
+    (home / "strongroom").touch()
+    bound = {"/dev/fuse": home / "fuse", "/etc/passwd": home / "passwd"}
+    bound[home / "strongroom"] = hall.program
+    for target, source in bound.items():
+        shell("mount", "--bind", source, target)
+    for file in ("credentials", hall.ca):
+        os.chmod(shutil.copy(file, home), 0o644)
+    files = {"AWS_SHARED_CREDENTIALS_FILE": "/mnt/credentials", "AWS_CA_BUNDLE": "/mnt/ca.pem"}
+    yield hall.client_environment() | files
+    shell("umount", "--lazy", *bound, home)
+
+
+def as_user(user):
+    return ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"]
+
+
+def can_read(user, folder):
+    read = subprocess.run([*as_user(user), "cat", folder / "train/a"], capture_output=True)
+    return read.stdout == b"text"
+
+
+def test_only_the_ordinary_user_who_mounted_can_read(corpus, shared_host):
+    command = ["/mnt/strongroom", "mount", f"s3://{corpus}--v1"]
+    for end in ("terminate", "kill"):
+        mounted = Mount([*as_user(ADA), *command], Path("/mnt"), shared_host)
+        assert mounted.ok, mounted.log.read_text()
+        assert [can_read(it, mounted.folder) for it in (ADA, BOB, 0)] == [True, False, False]
+        getattr(mounted.process, end)()
+        mounted.process.wait(30)
+        assert until(lambda: not is_mounted("/mnt/folder"), pause=0.05)
+
+    shared = Mount([*command, "--allow-other"], Path("/mnt"), shared_host)
+    assert can_read(BOB, shared.folder)
+    assert shared.end() == 0
