@@ -97,8 +97,13 @@ async fn serve(options: Options) -> Result<()> {
     let cache = options.cache.zip(options.cache_size);
     let cache = cache.map(|(folder, size)| Cache::create(&folder, size));
     let terms = LeaseTerms::closing_within(Duration::from_secs(options.close_within));
-    let content = Content::new(Arc::clone(&version), cache.transpose()?, terms);
     let names = Names::new(Arc::clone(&version), location.prefix.clone(), terms);
+    let content = Content::new(
+        Arc::clone(&version),
+        Arc::clone(&names),
+        cache.transpose()?,
+        terms,
+    );
 
     let mut signals = StopSignals::new()?;
     let mount_options = MountOptions {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! open, read --> what is missing or will be needed --> fetcher --> cluster, cache
-//!                blocks.rs, leases.rs, trails.rs
+//!                blocks.rs, leases.rs, trails.rs, walks.rs
 //! ```
 //!
 //! Bytes and permission are separate: [`Content::read`] returns what memory or the cache have. The caller hands bytes
@@ -12,6 +12,7 @@ mod blocks;
 mod fetcher;
 mod leases;
 mod trails;
+mod walks;
 
 use crate::cache::Cache;
 use crate::failure::{Failure, persist};
@@ -21,7 +22,7 @@ use crate::names::Names;
 use crate::version::Version;
 use blocks::Need;
 use bytes::Bytes;
-use fetcher::{Fetcher, Lane, Order, REQUEST_BLOCKS, REQUEST_ITEMS, State};
+use fetcher::{Fetcher, Lane, Order, REQUEST_BLOCKS, State};
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::ops::Range;
@@ -38,12 +39,9 @@ const STREAM_WINDOW: Window = Window {
     all: 512,
     together: REQUEST_BLOCKS,
 };
-/// For all walks through folders.
-const WALK_BYTES: u64 = 96 << 20;
-/// For one walk.
-const WALK_FILES: u64 = 1024;
 
 pub(crate) struct Content {
+    names: Arc<Names>,
     fetcher: Arc<Fetcher>,
     walks: Mutex<Trails>,
     streams: Mutex<Trails>,
@@ -54,19 +52,25 @@ pub(crate) struct Content {
 }
 
 impl Content {
-    pub(crate) fn new(version: Arc<Version>, cache: Option<Cache>, terms: LeaseTerms) -> Self {
-        Self {
+    pub(crate) fn new(
+        version: Arc<Version>,
+        names: Arc<Names>,
+        cache: Option<Cache>,
+        terms: LeaseTerms,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            names,
             fetcher: Fetcher::start(version, cache, terms),
             walks: Mutex::default(),
             streams: Mutex::default(),
             opened: Mutex::default(),
             kernel_forgets: AtomicBool::new(false),
-        }
+        })
     }
 
     /// Begins to fetch what the reader of a file will want: its first bytes, and the next files of a walk. Returns
     /// whether the file was opened before.
-    pub(crate) fn prepare(&self, names: &Arc<Names>, file: &Arc<File>) -> bool {
+    pub(crate) fn prepare(self: &Arc<Self>, file: &Arc<File>) -> bool {
         let mut order = Order::default();
         self.claim_beginning(
             (&mut self.fetcher.state.lock(), &mut order),
@@ -78,15 +82,7 @@ impl Content {
         if let Some(cache) = self.fetcher.cache.as_ref().filter(|_| is_new) {
             cache.note_new_file(file);
         }
-        let next = self.next_files(names, file);
-        if !next.is_empty() {
-            let (mut state, mut order) = (self.fetcher.state.lock(), Order::default());
-            for file in &next {
-                self.claim_beginning((&mut state, &mut order), file, Need::Ahead);
-            }
-            drop(state);
-            self.fetcher.send(order, Lane::Own);
-        }
+        self.follow_walk(file);
         !is_new
     }
 
@@ -229,35 +225,6 @@ impl Content {
         if verdict.is_none() && !state.asked.contains_key(&file.inode) {
             order.ask_for_lease(state, file);
         }
-    }
-
-    /// The files to read ahead, if this one continues a walk through its folder.
-    fn next_files(&self, names: &Arc<Names>, file: &File) -> Vec<Arc<File>> {
-        let tree = names.tree();
-        let node = tree.node(file.inode);
-        let (folder, Some(position)) = (node.parent, node.position) else {
-            return Vec::new();
-        };
-        let children = &tree
-            .listing(folder)
-            .expect("the file has a position")
-            .children;
-        let all = WALK_BYTES / file.bytes_of(&beginning(file)).end.max(1);
-        let window = Window {
-            each: WALK_FILES.min(all / 2),
-            all,
-            together: REQUEST_ITEMS as u64,
-        };
-        let place = (position.into(), children.len() as u64);
-        let ahead = self.walks.lock().step(folder, place, window, Moment::now());
-        let ahead = ahead.filter_map(|position| children.get(usize::try_from(position).ok()?));
-        let files = ahead.filter(|inode| !tree.node(**inode).is_folder);
-        let files = Vec::from_iter(files.map(|inode| Arc::new(tree.file(*inode))));
-        drop(tree);
-        if !files.is_empty() {
-            names.list_ahead(folder, position as usize);
-        }
-        files
     }
 }
 

@@ -50,7 +50,7 @@ impl Mount {
     pub(crate) fn begin(
         folder: &Path,
         names: Arc<Names>,
-        content: Content,
+        content: Arc<Content>,
         options: MountOptions,
     ) -> Result<Self> {
         let folder = mount_point::prepare(folder)?;

@@ -34,7 +34,7 @@ const STUCK: Duration = Duration::from_millis(300);
 const REPEATED_WITHIN: Duration = Duration::from_secs(1);
 
 pub(super) struct OpenFiles {
-    pub(super) content: Content,
+    pub(super) content: Arc<Content>,
     /// Set before the first request.
     pub(super) notifier: OnceLock<Notifier>,
     /// Locked before the state of `content`, if both are.
@@ -73,7 +73,7 @@ pub(super) struct Read {
 }
 
 impl OpenFiles {
-    pub(super) fn new(content: Content) -> Arc<Self> {
+    pub(super) fn new(content: Arc<Content>) -> Arc<Self> {
         Arc::new(Self {
             content,
             notifier: OnceLock::new(),

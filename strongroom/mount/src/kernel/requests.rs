@@ -6,6 +6,7 @@ use super::patience::{self, GiveUp};
 use crate::failure::Failure;
 use crate::ids::Inode;
 use crate::names::{Names, Node, Tree};
+use crate::notices::notice;
 use fuser::{
     Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
     KernelConfig, LockOwner, OpenFlags, ReplyAttr, ReplyData, ReplyDirectoryPlus, ReplyEmpty,
@@ -179,7 +180,7 @@ impl Filesystem for Requests {
         let thread = request.pid();
         self.serve(|server| async move {
             let file = Arc::new(server.names.tree().file(inode(number)));
-            let was_opened_before = server.files.content.prepare(&server.names, &file);
+            let was_opened_before = server.files.content.prepare(&file);
             match server
                 .wait(thread, server.files.open(file, was_opened_before))
                 .await
@@ -327,7 +328,9 @@ fn inode(number: INodeNo) -> Inode {
     Inode(u32::try_from(number.0).expect("the kernel knows only our inodes"))
 }
 
+/// A program gets only the number, so the reason is printed. Failures of read-ahead do not come here.
 fn errno(failure: &Failure) -> Errno {
+    notice(failure);
     match failure {
         Failure::Refused(_) => Errno::EACCES,
         Failure::Erased | Failure::Rewritten => Errno::ESTALE,

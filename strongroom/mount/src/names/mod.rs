@@ -125,6 +125,14 @@ impl Names {
         }
     }
 
+    /// One attempt to get a folder's first page, unless it is there.
+    pub(crate) async fn try_first_page(self: &Arc<Self>, folder: Inode) -> Result<(), Failure> {
+        match self.is_listed_to(folder, 0) {
+            true => Ok(()),
+            false => self.next_page(folder).await,
+        }
+    }
+
     fn is_listed_to(&self, folder: Inode, position: usize) -> bool {
         let tree = self.tree();
         let listing = tree.listing(folder);
@@ -229,7 +237,6 @@ impl Names {
         let text = format!(
             "a mount keeps at most {MAX_NAMES} names; mount a smaller folder of the version"
         );
-        notice(&text);
         Err(Failure::Refused(text.into()))
     }
 }

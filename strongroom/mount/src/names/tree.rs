@@ -106,6 +106,14 @@ impl Tree {
         self.listings.get(&folder)
     }
 
+    /// The folder that follows this one in its parent's listing, if that is known.
+    pub(crate) fn next_folder(&self, folder: Inode) -> Option<Inode> {
+        let node = self.node(folder);
+        let siblings = &self.listing(node.parent)?.children;
+        let next = *siblings.get(node.position? as usize + 1)?;
+        self.node(next).is_folder.then_some(next)
+    }
+
     pub(super) fn find(&self, folder: Inode, name: &str) -> Option<Inode> {
         let is_it = |inode: &Inode| {
             let node = self.node(*inode);

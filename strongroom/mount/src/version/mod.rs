@@ -86,7 +86,7 @@ impl Version {
         let answer = list(&self.endpoint, &self.bucket, prefix, limit, token).await;
         let answer = answer.map_err(|error| failure(&error))?;
         if identity_of(&answer) != Some(&self.identity) {
-            return Err(noticed(Failure::Refused(GONE.into())));
+            return Err(Failure::Refused(GONE.into()));
         }
         let page = Listing::parse(&answer.body).ok().filter(|page| {
             let keys = page.contents.iter().map(|it| &it.key);
@@ -182,7 +182,7 @@ fn failure(error: &anyhow::Error) -> Failure {
 
 /// Why an item of a batch is missing, by the code of its mark.
 fn failure_of_item(code: &str) -> Failure {
-    noticed(match code {
+    match code {
         "ObjectErased" => Failure::Erased,
         "PreconditionFailed" => Failure::Rewritten,
         "NoSuchBucket" => Failure::Refused(GONE.into()),
@@ -192,7 +192,7 @@ fn failure_of_item(code: &str) -> Failure {
             "a file needs its owner's key (SSE-C), which a mount cannot send".into(),
         ),
         code => Failure::Refused(code.into()),
-    })
+    }
 }
 
 fn garbled(what: &str) -> Failure {
@@ -200,7 +200,10 @@ fn garbled(what: &str) -> Failure {
     noticed(Failure::Unavailable(text.into()))
 }
 
+/// Readers wait in an outage, so its reason is printed at once.
 fn noticed(failure: Failure) -> Failure {
-    notice(&failure);
+    if let Failure::Unavailable(_) = failure {
+        notice(&failure);
+    }
     failure
 }
