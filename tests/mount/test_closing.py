@@ -185,14 +185,15 @@ def test_without_a_gateway_reads_wait_and_then_fail(hall, mount, gateways):
 
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGHUP])
 def test_a_mount_that_ends_closes_its_files(hall, mount, stop):
-    mounted = mount(f"s3://{hall.version(secrets())}--v1")
+    # The tests may run under `nohup`.
+    mounted = mount(f"s3://{hall.version(secrets())}--v1", before=["env", "--default-signal"])
     reader = Reader(mounted.folder / "secret")
     mounted.process.send_signal(signal.SIGUSR1)
     again = 'while cat "$0" >/dev/null; do echo; done'
     busy = subprocess.Popen(["sh", "-c", again, mounted.folder / "other"], stdout=subprocess.PIPE)
     assert busy.stdout.readline()
     mounted.process.send_signal(stop)
-    busy.communicate()
+    busy.communicate(timeout=60)
     assert mounted.process.wait(30) == 0
     assert (reader.successes(), os.listdir(mounted.folder)) == ([], [])
 
