@@ -35,7 +35,11 @@ def test_mistakes_say_what_to_do(mount, corpus):
         assert advice in refused.log.read_text()
     first = mount(f"s3://{corpus}--v1")
     second = mount(f"s3://{corpus}--v1", home=first.folder.parent, must=False)
-    assert "is not empty" in second.log.read_text()
+    assert "has a mount already" in second.log.read_text()
+    inside = ["--cache", "home/folder/cache", "--cache-size", "1GB"]
+    refused = mount(f"s3://{corpus}--v1", *inside, home=Path("home"), must=False)
+    assert "cannot be inside" in refused.log.read_text()
+    assert not refused.folder.exists()
 
 
 def test_without_fuse_the_error_says_what_to_install(mount, corpus):

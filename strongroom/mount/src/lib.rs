@@ -32,7 +32,7 @@ mod names;
 mod notices;
 mod version;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use cache::Cache;
 use cli::client::location::Location;
 use content::Content;
@@ -43,7 +43,7 @@ use lease::LeaseTerms;
 use names::Names;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use s3_endpoint::S3Endpoint;
-use std::path::PathBuf;
+use std::path::{PathBuf, absolute};
 use std::sync::Arc;
 use std::time::Duration;
 use version::Version;
@@ -55,7 +55,7 @@ pub struct Options {
     version: Location,
     /// Where the files appear. It must be empty, and is made if it is missing
     folder: PathBuf,
-    /// Keep what was read in this folder, encrypted with a key that ends with the mount
+    /// Keep what was read in this folder, encrypted with a key that ends with the mount; needs --cache-size
     #[arg(long, value_name = "DIR", requires = "cache_size")]
     cache: Option<PathBuf>,
     /// The most that the cache takes, such as 1TB
@@ -80,6 +80,16 @@ pub fn run(options: Options) -> Result<()> {
     if options.janitor {
         return mount_point::be_janitor(&options.folder);
     }
+    ensure!(
+        !options.folder.starts_with("s3:"),
+        "name the version first, and then the folder"
+    );
+    if let Some(cache) = &options.cache {
+        ensure!(
+            !absolute(cache)?.starts_with(absolute(&options.folder)?),
+            "the cache cannot be inside the folder that is mounted; name another one with --cache"
+        );
+    }
     // A core dump would contain plaintext and the cache's keys.
     set_dumpable_behavior(DumpableBehavior::NotDumpable).context("turning core dumps off")?;
     // Without the task that ends leases, files would stay readable.
@@ -94,6 +104,7 @@ pub fn run(options: Options) -> Result<()> {
 async fn serve(options: Options) -> Result<()> {
     let location = options.version.into_folder();
     let version = Arc::new(Version::pin(S3Endpoint::of_user()?, &location).await?);
+    let mount_point = mount_point::prepare(&options.folder)?;
     let cache = options.cache.zip(options.cache_size);
     let cache = cache.map(|(folder, size)| Cache::create(&folder, size));
     let terms = LeaseTerms::closing_within(Duration::from_secs(options.close_within));
@@ -111,7 +122,7 @@ async fn serve(options: Options) -> Result<()> {
         patience: Duration::from_secs(options.wait.into()),
         terms,
     };
-    let mut mount = Mount::begin(&options.folder, names, content, mount_options)?;
+    let mut mount = Mount::begin(&mount_point, names, content, mount_options)?;
     let (folder, identity) = (options.folder.display(), version.identity());
     let served = async {
         host::stdout::write_line(&format!(

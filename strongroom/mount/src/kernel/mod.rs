@@ -47,18 +47,18 @@ pub(crate) struct Mount {
 }
 
 impl Mount {
+    /// `folder` is [prepared](mount_point::prepare).
     pub(crate) fn begin(
         folder: &Path,
         names: Arc<Names>,
         content: Arc<Content>,
         options: MountOptions,
     ) -> Result<Self> {
-        let folder = mount_point::prepare(folder)?;
-        let janitor = mount_point::start_janitor(&folder)?;
+        let janitor = mount_point::start_janitor(folder)?;
         let files = OpenFiles::new(content);
         let requests = Requests::new(names, Arc::clone(&files), options.patience);
-        let session = Session::new(requests, &folder, &config(options.allow_other));
-        let mut session = session.map_err(|error| explained(&error, &folder))?;
+        let session = Session::new(requests, folder, &config(options.allow_other));
+        let mut session = session.map_err(|error| explained(&error, folder))?;
         files.notifier.get_or_init(|| session.notifier());
         let unmounter = session.unmount_callable();
         tokio::spawn(essential(

@@ -11,6 +11,7 @@ use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -33,16 +34,28 @@ pub(crate) fn require_fuse() -> Result<()> {
 }
 
 /// Makes sure that the folder exists and is empty. Returns its full path.
-pub(super) fn prepare(folder: &Path) -> Result<PathBuf> {
+pub(crate) fn prepare(folder: &Path) -> Result<PathBuf> {
     let shown = folder.display();
     unmount_if_dead(folder)?;
-    fs::create_dir_all(folder).with_context(|| format!("making the folder {shown}"))?;
-    let mut entries = fs::read_dir(folder).with_context(|| format!("opening {shown}"))?;
     ensure!(
-        entries.next().is_none(),
-        "{shown} is not empty, and a mount would hide its files; name an empty or a new folder"
+        !folder.is_file(),
+        "{shown} is a file; name an empty or a new folder"
     );
-    Ok(folder.canonicalize()?)
+    fs::create_dir_all(folder).with_context(|| format!("making the folder {shown}"))?;
+    let full = folder.canonicalize()?;
+    let mut entries = fs::read_dir(&full).with_context(|| format!("opening {shown}"))?;
+    if entries.next().is_some() {
+        let device = |path: &Path| fs::metadata(path).map(|it| it.dev()).ok();
+        let why = match device(&full) == device(&full.join("..")) {
+            true => "is not empty, and a mount would hide its files",
+            false => "has a mount already",
+        };
+        bail!("{shown} {why}; name an empty or a new folder");
+    }
+    if std::env::current_dir().is_ok_and(|it| it == full) {
+        eprintln!("strongroom: a shell that is in {shown} sees the files only after `cd \"$PWD\"`");
+    }
+    Ok(full)
 }
 
 /// The janitor acts when this process ends, or drops the child.

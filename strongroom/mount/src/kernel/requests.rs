@@ -142,6 +142,14 @@ impl Filesystem for Requests {
         }
     }
 
+    /// The key is not listed, so that `cp -a` does not copy it.
+    fn listxattr(&self, _: &Request, _: INodeNo, room: u32, reply: ReplyXattr) {
+        match room {
+            0 => reply.size(0),
+            _ => reply.data(&[]),
+        }
+    }
+
     fn opendir(&self, request: &Request, folder: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         let thread = request.pid();
         self.serve(|server| async move {

@@ -14,7 +14,9 @@ use bytes::Bytes;
 use cli::client::location::Location;
 use cli::client::s3_client::{is_transient, refusal};
 use reqwest::Method;
-use s3_endpoint::{CredentialError, Listing, S3Answer, S3Endpoint, S3Response, TIMEOUT};
+use s3_endpoint::{
+    CredentialError, Listing, S3Answer, S3Endpoint, S3Response, TIMEOUT, is_bad_certificate,
+};
 use serde::Serialize;
 use std::ops::Range;
 use std::time::Duration;
@@ -51,6 +53,9 @@ impl Version {
                 "there is no {bucket}, or your label does not cover it; `strongroom dataset ls s3://{}` lists the versions",
                 bucket.rsplit_once("--v").map_or(&**bucket, |(of, _)| of)
             ),
+            Err(error) if is_bad_certificate(&error) => {
+                bail!("{error:#}; name the file with the cluster's authority in AWS_CA_BUNDLE")
+            }
             answer => answer.with_context(|| format!("listing {location}"))?,
         };
         let Some(identity) = identity_of(&answer) else {
@@ -63,7 +68,7 @@ impl Version {
         let page = Listing::parse(&answer.body)?;
         ensure!(
             prefix.is_empty() || !page.contents.is_empty() || !page.common_prefixes.is_empty(),
-            "{bucket} has no folder {prefix}; `aws s3 ls s3://{bucket}/` shows what it has"
+            "{bucket} has no folder {prefix}, and a single file cannot be mounted; `aws s3 ls s3://{bucket}/` shows what it has"
         );
         Ok(Self {
             identity: identity.to_owned(),
