@@ -376,6 +376,34 @@ async fn items_are_bound_to_their_etag() {
     assert!(refused.text().contains("key a"), "{}", refused.text());
 }
 
+/// An item with an identity is read only from that data set version, also while the gateway recalls an earlier one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn items_are_bound_to_their_data_set_version() {
+    let world = world().await;
+    let at = world.address;
+    let mut identities = Vec::new();
+    for _ in 0..2 {
+        let version = |method| ask(method, "/bucket").query("dataset", "v1").send(at);
+        assert_eq!(version("PUT").await.status, 200);
+        let listed = ask("GET", "/bucket--v1").send(at).await;
+        let identity = listed.header("x-strongroom-dataset-identity");
+        identities.insert(0, identity.expect("an identity").to_owned());
+        for (age, identity) in identities.iter().enumerate() {
+            for (bucket, fits) in [("bucket--v1", age == 0), ("bucket", false)] {
+                let line =
+                    format!(r#"{{"bucket":"{bucket}","key":"100","identity":"{identity}"}}"#);
+                let (_, mark, _) = entries(&marking(&line).send(at).await).remove(0);
+                assert_eq!(
+                    mark.as_deref(),
+                    (!fits).then_some("404 NoSuchBucket"),
+                    "{line}"
+                );
+            }
+        }
+        assert!(version("DELETE").await.status < 300);
+    }
+}
+
 /// The table that the Python package writes gives the members of its shard. Any other table is an error that names the
 /// shard. Method: the golden table, which is whole, cut, damaged, or beside another shard.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
