@@ -9,13 +9,15 @@ use crate::failure::Failure;
 use crate::ids::{BLOCK_BYTES, BlockId, File, Inode};
 use crate::lease::{LeaseTerms, Moment};
 use crate::version::Version;
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout_at};
 use types::background::essential;
 
 /// For blocks in memory.
@@ -25,10 +27,12 @@ pub(super) const REQUEST_BLOCKS: u64 = 32;
 pub(super) const REQUEST_ITEMS: usize = 256;
 /// Blocks that one thread reads from the cache in a row.
 const CACHE_READ_BLOCKS: usize = 16;
-/// While so many shared batches are under way, readers gather for the next one.
-const SHARED_BATCHES: usize = 2;
-/// They wait no longer than this for a slow batch.
-const MAX_GATHERING: Duration = Duration::from_millis(3);
+/// While a shared batch is under way, reads gather for the next one. They wait no longer than this for a slow batch.
+const MAX_GATHERING: Duration = Duration::from_millis(25);
+/// With so many bytes, the cost of a request is small beside theirs, and they do not wait.
+const GATHERED_BYTES: u64 = 1 << 20;
+/// A shorter wait is not worth a timer, which counts in milliseconds.
+const MIN_LINGERING: Duration = Duration::from_millis(1);
 /// Requests of their own that are under way. Further ones wait.
 const MAX_OWN_REQUESTS: usize = 32;
 
@@ -145,7 +149,7 @@ impl Fetcher {
             return items.for_each(|item| drop(self.gathering.send(item)));
         }
         while let Some(first) = items.next() {
-            let (fetcher, items) = (Arc::clone(self), request_of(first, || items.next()));
+            let (fetcher, items) = (Arc::clone(self), request_of([first].into(), &mut items));
             tokio::spawn(essential("batch", async move {
                 let _turn = match lane {
                     Lane::Own => fetcher.own_requests.acquire().await.ok(),
@@ -157,15 +161,31 @@ impl Fetcher {
     }
 
     async fn gather(self: Arc<Self>, mut gathered: mpsc::UnboundedReceiver<Item>) {
-        let turns = Arc::new(Semaphore::new(SHARED_BATCHES));
+        // Tells when the last batch has ended, how many items it had, and how long it took.
+        let mut last: Option<JoinHandle<(Instant, usize, Duration)>> = None;
         while let Some(first) = gathered.recv().await {
-            let turn = timeout(MAX_GATHERING, Arc::clone(&turns).acquire_owned()).await;
-            let items = request_of(first, || gathered.try_recv().ok());
-            let fetcher = Arc::clone(&self);
-            tokio::spawn(essential("batch", async move {
+            let mut items = VecDeque::from([first]);
+            let ended = tokio::select! {
+                biased;
+                ended = OptionFuture::from(last) => ended.and_then(Result::ok),
+                () = fill(&mut items, &mut gathered, REQUEST_ITEMS) => None,
+                () = sleep(MAX_GATHERING) => None,
+            };
+            // Its readers are about to open their next files. Where requests are slow, waiting for them halves the requests.
+            if let Some((end, count @ 2.., took)) = ended
+                && took / 4 >= MIN_LINGERING
+            {
+                let wanted = (items.len() + count).min(REQUEST_ITEMS);
+                let until = end + (took / 4).min(MAX_GATHERING);
+                let _ = timeout_at(until, fill(&mut items, &mut gathered, wanted)).await;
+            }
+            let waiting = std::iter::from_fn(|| gathered.try_recv().ok());
+            let items = request_of(items, waiting);
+            let (fetcher, began, count) = (Arc::clone(&self), Instant::now(), items.len());
+            last = Some(tokio::spawn(essential("batch", async move {
                 fetcher.fetch(items).await;
-                drop(turn);
-            }));
+                (Instant::now(), count, began.elapsed())
+            })));
         }
     }
 
@@ -267,12 +287,28 @@ impl Item {
     }
 }
 
-/// As many items as one request takes.
-fn request_of(first: Item, mut next: impl FnMut() -> Option<Item>) -> VecDeque<Item> {
-    let (mut bytes, mut items) = (first.length(), VecDeque::from([first]));
+/// Adds items until there are `wanted`, or enough bytes.
+async fn fill(
+    items: &mut VecDeque<Item>,
+    gathered: &mut mpsc::UnboundedReceiver<Item>,
+    wanted: usize,
+) {
+    let mut bytes: u64 = items.iter().map(Item::length).sum();
+    while bytes < GATHERED_BYTES
+        && items.len() < wanted
+        && let Some(item) = gathered.recv().await
+    {
+        bytes += item.length();
+        items.push_back(item);
+    }
+}
+
+/// Adds as many items as one request takes.
+fn request_of(mut items: VecDeque<Item>, mut more: impl Iterator<Item = Item>) -> VecDeque<Item> {
+    let mut bytes: u64 = items.iter().map(Item::length).sum();
     while bytes < REQUEST_BLOCKS * BLOCK_BYTES
         && items.len() < REQUEST_ITEMS
-        && let Some(item) = next()
+        && let Some(item) = more.next()
     {
         bytes += item.length();
         items.push_back(item);

@@ -27,7 +27,7 @@ use types::wire::trail::parse_time;
 /// The most that a gateway returns.
 const PAGE_ENTRIES: u32 = 1000;
 /// So many single lookups take about as long as a page.
-const LOOKUPS_FOR_A_PAGE: u32 = 16;
+const LOOKUPS_FOR_A_PAGE: u32 = 4;
 const MAX_KEY_BYTES: usize = 1024;
 /// They take about 15 GB.
 const MAX_NAMES: usize = 100_000_000;
