@@ -383,7 +383,7 @@ async fn items_are_bound_to_their_data_set_version() {
     let at = world.address;
     let mut identities = Vec::new();
     for _ in 0..2 {
-        let version = |method| ask(method, "/bucket").query("dataset", "v1").send(at);
+        let version = async |method| ask(method, "/bucket").query("dataset", "v1").send(at).await;
         assert_eq!(version("PUT").await.status, 200);
         let listed = ask("GET", "/bucket--v1").send(at).await;
         let identity = listed.header("x-strongroom-dataset-identity");
