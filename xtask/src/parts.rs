@@ -28,7 +28,7 @@ pub(crate) enum Part {
     Clients,
     /// The console, monitoring, key services, migration, load balancers, the Helm chart, sign-in and transfers
     Services,
-    /// The Python package with the training frameworks, its wheel, and a training run
+    /// The Python package with the training frameworks, its wheel, the mount, and a training run
     Python,
     /// Rolling upgrades from earlier releases
     Upgrade,
@@ -90,7 +90,12 @@ impl Part {
                 Command("sign-in"),
                 Command("transfers"),
             ],
-            Self::Python => &[Command("python"), Command("wheel"), Command("train")],
+            Self::Python => &[
+                Command("python"),
+                Command("wheel"),
+                Command("mount"),
+                Command("train"),
+            ],
             Self::Upgrade => &[Command("upgrade")],
             Self::Builds => &[
                 Command("deny"),
@@ -196,6 +201,7 @@ mod tests {
         ("bench metadata", MEASURES),
         ("bench objects", MEASURES),
         ("bench import", MEASURES),
+        ("bench mount", MEASURES),
         ("bench transfer", MEASURES),
         ("bench repair", MEASURES),
         ("bench links", MEASURES),

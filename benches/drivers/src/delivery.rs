@@ -8,6 +8,7 @@ use strongroom_tests::Content;
 use xtask_tools::run;
 
 pub(crate) const SMALL_BYTES: u64 = 10 << 10;
+pub(crate) const FOLDER_FILES: u64 = 1000;
 
 /// Its folder is removed with it.
 pub(crate) struct Delivery(PathBuf);
@@ -28,13 +29,18 @@ impl Delivery {
         length: u64,
     ) -> Result<()> {
         for number in numbers {
-            let inner = self.files().join(format!("{:04}", number / 1000));
-            fs::create_dir_all(&inner)?;
+            let file = self.files().join(Self::name(number));
+            file.parent().map(fs::create_dir_all).transpose()?;
             let content = Content::new(edition << 32 | number, length);
-            fs::write(inner.join(format!("sample-{number:08}.bin")), content.all())?;
+            fs::write(file, content.all())?;
         }
         let list = "find files -type f -exec sha256sum {} + > sums && sync";
         run::run_quietly(Command::new("sh").args(["-c", list]).current_dir(&self.0))
+    }
+
+    /// Below [`Self::files`].
+    pub(crate) fn name(number: u64) -> String {
+        format!("{:04}/sample-{number:08}.bin", number / FOLDER_FILES)
     }
 
     pub(crate) fn files(&self) -> PathBuf {

@@ -25,6 +25,7 @@ mod epochs;
 mod import;
 mod links;
 mod micro;
+mod mount;
 mod objects;
 mod programs;
 mod repair;
@@ -66,6 +67,8 @@ pub enum Bench {
     Objects(objects::Options),
     /// Import small and large files beside s5cmd, and measure the memory for a million names
     Import(import::Options),
+    /// Read small files, a large file and a million names through a mount, beside rclone and s3fs; needs root
+    Mount(mount::Options),
     /// Carry a version and a difference of 1 % between two clusters, and measure the lag of a mirror
     Transfer(transfer::Options),
     /// Lose a server of a cluster of processes, and measure healing and the reads beside it
@@ -123,6 +126,7 @@ pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
         Bench::Objects(options) => objects::run(&Workspace::read()?, &options),
         Bench::Transfer(options) => transfer::run(&Workspace::read()?, &options),
         Bench::Import(options) => import::run(&Workspace::read()?, &options),
+        Bench::Mount(options) => mount::run(&Workspace::read()?, &options),
         Bench::Repair(options) => repair::run(&options),
         Bench::Fleet { options } => {
             let mut run = command::cargo("run");
