@@ -198,12 +198,17 @@ def test_a_mount_that_ends_closes_its_files(hall, mount, stop):
     assert (reader.successes(), os.listdir(mounted.folder)) == ([], [])
 
 
-def test_an_open_file_keeps_its_pages_while_it_may_be_read(hall, mount):
-    bucket = hall.version({"model": BODY})
+def test_only_open_files_are_checked_again(hall, mount):
+    bucket = hall.version({"closed": BODY, "open": BODY})
     user = hall.reader_of(bucket)
-    path = mount(f"s3://{bucket}--v1", profile=user).folder / "model"
-    with path.open("rb") as file:
-        for pause in (CLOSE_WITHIN, 0):
-            assert os.pread(file.fileno(), len(BODY), 0) == BODY
-            time.sleep(pause)
-    assert sum(row["bytes"] for row in hall.reads(user)) == len(BODY)
+    folder = mount(f"s3://{bucket}--v1", profile=user).folder
+    (folder / "closed").read_bytes()
+
+    def checks(key):
+        return sum(row["object"] == key and not row["bytes"] for row in hall.reads(user))
+
+    with (folder / "open").open("rb"):
+        assert until(lambda: checks("open") >= 1)
+        before = checks("closed")
+        assert until(lambda: checks("open") >= 4)
+    assert checks("closed") == before
