@@ -119,11 +119,8 @@ fn with_servers(
     report.go_on(report.tests("whole system", tests.arg(SYSTEM_THREADS).args(skipped)));
     let Environments { python, torch } = environments;
     if let Some(python) = python {
-        // Both wait most of their time.
-        run::both(
-            || report.go_on(half_broken::in_suite(report, workspace, python)),
-            || report.go_on(mount::in_suite(report, workspace, python)),
-        );
+        report.go_on(half_broken::in_suite(report, workspace, python));
+        report.go_on(mount::in_suite(report, workspace, python));
         clients(report, workspace, python);
     }
     run::both(
