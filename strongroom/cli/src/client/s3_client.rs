@@ -255,8 +255,7 @@ fn requested_wait(error: &anyhow::Error) -> Option<Duration> {
     Some(refusal.retry_after?.max(Duration::from_secs(1)))
 }
 
-/// Whether the same request may succeed a little later.
-pub fn is_transient(error: &anyhow::Error) -> bool {
+fn is_transient(error: &anyhow::Error) -> bool {
     match (refusal(error), error.downcast_ref::<CredentialError>()) {
         (Some(refusal), _) => refusal.is_transient(),
         (_, Some(credentials)) => credentials.is_transient,

@@ -12,7 +12,7 @@ use crate::notices::notice;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use cli::client::location::Location;
-use cli::client::s3_client::{is_transient, refusal};
+use cli::client::s3_client::refusal;
 use reqwest::Method;
 use s3_endpoint::{
     CredentialError, Listing, S3Answer, S3Endpoint, S3Response, TIMEOUT, is_bad_certificate,
@@ -172,10 +172,12 @@ fn failure(error: &anyhow::Error) -> Failure {
         }
         Some(it) if it.is_transient() => Failure::Unavailable(it.to_string().into()),
         Some(it) => Failure::Refused(it.to_string().into()),
-        None if error.is::<CredentialError>() => match is_transient(error) {
-            true => Failure::Unavailable(format!("{error:#}").into()),
-            false => Failure::Refused(format!("{error:#}").into()),
-        },
+        None if let Some(credentials) = error.downcast_ref::<CredentialError>() => {
+            match credentials.is_transient {
+                true => Failure::Unavailable(format!("{error:#}").into()),
+                false => Failure::Refused(format!("{error:#}").into()),
+            }
+        }
         None => {
             // The errors of `reqwest` quote the URL, which has the prefix of a listing.
             let causes = error.chain().filter(|it| !it.is::<reqwest::Error>());
