@@ -17,6 +17,8 @@ from life.s3 import S3, keys_of
 from life.site import Site, until
 
 GATEWAYS = ("node1/gateway", "node2/gateway")
+# Not the root of a user namespace.
+IS_REAL_ROOT = "4294967295" in Path("/proc/self/uid_map").read_text()
 _numbers = itertools.count()
 
 

@@ -5,7 +5,7 @@ import random
 from pathlib import Path
 
 import pytest
-from conftest import drop_pages
+from conftest import IS_REAL_ROOT, drop_pages
 from life.site import mount as mount_volume
 from life.site import until
 
@@ -17,7 +17,7 @@ BODIES = {
 TOTAL = sum(map(len, BODIES.values()))
 
 pytestmark = pytest.mark.skipif(
-    "4294967295" not in Path("/proc/self/uid_map").read_text(),
+    not IS_REAL_ROOT,
     reason="only the real root can open the cache's file",
 )
 

@@ -7,11 +7,11 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from conftest import IS_REAL_ROOT
 from life.mounts import Mount
 from life.site import mount as mount_volume
 from life.site import shell, until
 
-IS_REAL_ROOT = "4294967295" in Path("/proc/self/uid_map").read_text()
 ADA, BOB = 1001, 1002
 
 
