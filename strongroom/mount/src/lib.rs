@@ -13,7 +13,7 @@
 //! - The kernel gets bytes of a file only while the file has a lease, and loses them when the lease ends. Only a
 //!   gateway's answer about that file gives a lease.
 //! - Every byte belongs to the version with the pinned identity, and to the object with the listed ETag.
-//! - A read returns all its bytes, or an error.
+//! - The kernel gets all the bytes that it asks for, or an error.
 //! - Nothing readable is written to a disk. Messages name no file.
 //!
 //! `docs/design/mount.md` gives the reasons.

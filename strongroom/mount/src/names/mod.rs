@@ -26,7 +26,7 @@ use types::wire::trail::parse_time;
 
 /// The most that a gateway returns.
 const PAGE_ENTRIES: u32 = 1000;
-/// So many single lookups take about as long as a page.
+/// After so many single lookups, a folder's next page is fetched.
 const LOOKUPS_FOR_A_PAGE: u32 = 4;
 const MAX_KEY_BYTES: usize = 1024;
 /// They take about 15 GB.
