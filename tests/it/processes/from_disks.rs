@@ -440,15 +440,33 @@ impl<'h> Site<'h> {
         [&restore[..], more].concat()
     }
 
-    /// Takes out the disks that have tips after the older files. The others first have no tip, and then those files.
+    /// Those with the newest tip are the last.
+    fn disks_by_newest_tip(&self) -> Vec<&'static str> {
+        let mut disks = self.disks.clone();
+        disks.sort_by_key(|disk| {
+            let mut names = self.names_on(disk).into_iter();
+            names.rfind(|name| name.kind == CopyFileKind::Tip)
+        });
+        disks
+    }
+
+    /// Takes out the three disks that get tips. The others first have no tip after the older files, and then those files.
     fn assert_restore_wants_newest_disks(&self, older: &BTreeMap<CopyFileName, Vec<u8>>) {
         let is_newer = |it: &CopyFileName| it.kind == CopyFileKind::Tip && !older.contains_key(it);
-        let (newest, others): (Vec<&str>, Vec<&str>) =
-            (self.disks.iter()).partition(|disk| self.names_on(disk).iter().any(is_newer));
-        assert_eq!(newest.len(), 3, "{newest:?}");
-        let aside = |disk: &str| self.disk(&format!("{disk}-aside"));
+        let mut others = self.disks_by_newest_tip();
+        let newest = others.split_off(others.len() - 3);
         for disk in &newest {
-            fs::rename(self.disk(disk), aside(disk)).unwrap();
+            assert!(self.names_on(disk).iter().any(is_newer), "{disk}");
+        }
+        let mut taken = Vec::from_iter(newest.iter().map(|disk| self.disk(disk)));
+        // Tips move to the reinstalled machine at some time, and earlier ones may go to another of its disks.
+        for disk in &others {
+            let tips = self.names_on(disk).into_iter().filter(is_newer);
+            taken.extend(tips.map(|tip| self.disk(disk).join(tip.to_string())));
+        }
+        let aside = |number: usize| self.disk(&format!("aside-{number}"));
+        for (number, path) in taken.iter().enumerate() {
+            fs::rename(path, aside(number)).unwrap();
         }
         let refused = self.hall.refused(&self.restore(&[]));
         assert!(
@@ -482,8 +500,8 @@ impl<'h> Site<'h> {
         for file in added {
             fs::remove_file(file).unwrap();
         }
-        for disk in &newest {
-            fs::rename(aside(disk), self.disk(disk)).unwrap();
+        for (number, path) in taken.iter().enumerate() {
+            fs::rename(aside(number), path).unwrap();
         }
     }
 
@@ -504,12 +522,7 @@ impl<'h> Site<'h> {
     /// Two of the three disks with the newest tip are lost, and empty ones take their folders. Every other disk goes to
     /// another machine.
     fn lose_two_disks_and_move_the_others(&self) {
-        let newest_tip = |disk: &&str| {
-            let mut names = self.names_on(disk).into_iter();
-            names.rfind(|name| name.kind == CopyFileKind::Tip)
-        };
-        let mut disks = self.disks.clone();
-        disks.sort_by_key(newest_tip);
+        let mut disks = self.disks_by_newest_tip();
         for lost in disks.split_off(disks.len() - 2) {
             fs::remove_dir_all(self.disk(lost)).unwrap();
             fs::create_dir(self.disk(lost)).unwrap();
