@@ -2,37 +2,25 @@
 //!
 //! Nothing is repeated here. A failure goes to the readers that wait, and they ask again.
 
+use super::batches::{Batch, Gathering, Item, Unanswered};
 use super::blocks::{Arrival, Blocks, Need};
 use super::leases::Leases;
 use crate::cache::Cache;
 use crate::failure::Failure;
-use crate::ids::{BLOCK_BYTES, BlockId, File, Inode};
+use crate::ids::{BlockId, File, Inode};
 use crate::lease::{LeaseTerms, Moment};
 use crate::version::Version;
-use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout_at};
 use types::background::essential;
 
 /// For blocks in memory.
 const MEMORY_BYTES: usize = 256 << 20;
-/// A request ends once it has so many blocks' worth of bytes, or so many items.
-pub(super) const REQUEST_BLOCKS: u64 = 32;
-pub(super) const REQUEST_ITEMS: usize = 256;
 /// Blocks that one thread reads from the cache in a row.
 const CACHE_READ_BLOCKS: usize = 16;
-/// While a shared batch is under way, reads gather for the next one. They wait no longer than this for a slow batch.
-const MAX_GATHERING: Duration = Duration::from_millis(25);
-/// With so many bytes, the cost of a request is small beside theirs, and they do not wait.
-const GATHERED_BYTES: u64 = 1 << 20;
-/// A shorter wait is not worth a timer, which counts in milliseconds.
-const MIN_LINGERING: Duration = Duration::from_millis(1);
 /// Requests of their own that are under way. Further ones wait.
 const MAX_OWN_REQUESTS: usize = 32;
 
@@ -57,12 +45,6 @@ pub(super) struct State {
 pub(super) struct Order {
     from_cluster: Vec<Item>,
     from_cache: Vec<BlockId>,
-}
-
-/// Without blocks, it only asks for a lease.
-struct Item {
-    file: Arc<File>,
-    blocks: Range<u64>,
 }
 
 #[derive(Clone, Copy)]
@@ -110,7 +92,10 @@ impl Fetcher {
             gathering,
             own_requests: Semaphore::new(MAX_OWN_REQUESTS),
         });
-        tokio::spawn(essential("batches", Arc::clone(&fetcher).gather(gathered)));
+        tokio::spawn(essential(
+            "batches",
+            Arc::clone(&fetcher).send_gathered(Gathering::new(gathered)),
+        ));
         fetcher
     }
 
@@ -148,44 +133,23 @@ impl Fetcher {
             // The receiver ends only with the process.
             return items.for_each(|item| drop(self.gathering.send(item)));
         }
-        while let Some(first) = items.next() {
-            let (fetcher, items) = (Arc::clone(self), request_of([first].into(), &mut items));
+        while let Some(batch) = Batch::of(&mut items) {
+            let fetcher = Arc::clone(self);
             tokio::spawn(essential("batch", async move {
                 let _turn = match lane {
                     Lane::Own => fetcher.own_requests.acquire().await.ok(),
                     Lane::Shared | Lane::Renewal => None,
                 };
-                fetcher.fetch(items).await;
+                fetcher.fetch(batch, None).await;
             }));
         }
     }
 
-    async fn gather(self: Arc<Self>, mut gathered: mpsc::UnboundedReceiver<Item>) {
-        // Tells when the last batch has ended, how many items it had, and how long it took.
-        let mut last: Option<JoinHandle<(Instant, usize, Duration)>> = None;
-        while let Some(first) = gathered.recv().await {
-            let mut items = VecDeque::from([first]);
-            let ended = tokio::select! {
-                biased;
-                ended = OptionFuture::from(last) => ended.and_then(Result::ok),
-                () = fill(&mut items, &mut gathered, REQUEST_ITEMS) => None,
-                () = sleep(MAX_GATHERING) => None,
-            };
-            // Its readers are about to open their next files. Where requests are slow, waiting for them halves the requests.
-            if let Some((end, count @ 2.., took)) = ended
-                && took / 4 >= MIN_LINGERING
-            {
-                let wanted = (items.len() + count).min(REQUEST_ITEMS);
-                let until = end + (took / 4).min(MAX_GATHERING);
-                let _ = timeout_at(until, fill(&mut items, &mut gathered, wanted)).await;
-            }
-            let waiting = std::iter::from_fn(|| gathered.try_recv().ok());
-            let items = request_of(items, waiting);
-            let (fetcher, began, count) = (Arc::clone(&self), Instant::now(), items.len());
-            last = Some(tokio::spawn(essential("batch", async move {
-                fetcher.fetch(items).await;
-                (Instant::now(), count, began.elapsed())
-            })));
+    async fn send_gathered(self: Arc<Self>, mut gathering: Gathering) {
+        while let Some((batch, unanswered)) = gathering.next().await {
+            let fetcher = Arc::clone(&self);
+            let fetch = async move { fetcher.fetch(batch, Some(unanswered)).await };
+            tokio::spawn(essential("batch", fetch));
         }
     }
 
@@ -199,17 +163,23 @@ impl Fetcher {
         }
     }
 
-    async fn fetch(&self, mut items: VecDeque<Item>) {
-        if let Err(failure) = self.receive(&mut items).await {
+    async fn fetch(&self, batch: Batch, unanswered: Option<Unanswered>) {
+        let mut items = batch.items;
+        if let Err(failure) = self.receive(&mut items, unanswered).await {
             items.iter().for_each(|item| self.fail(item, &failure));
         }
     }
 
     /// Settles items as they arrive, and leaves in `items` what is not settled.
-    async fn receive(&self, items: &mut VecDeque<Item>) -> Result<(), Failure> {
+    async fn receive(
+        &self,
+        items: &mut VecDeque<Item>,
+        unanswered: Option<Unanswered>,
+    ) -> Result<(), Failure> {
         let sent = Moment::now();
         let ranges = Vec::from_iter(items.iter().map(|it| (&*it.file, it.bytes())));
         let mut entries = self.version.read(ranges).await?;
+        drop(unanswered);
         while let Some(item) = items.front_mut() {
             match entries.begin(item.length()).await? {
                 Ok(()) => {
@@ -269,49 +239,4 @@ impl State {
             drop(reader.send(answer.clone()));
         }
     }
-}
-
-impl Item {
-    fn bytes(&self) -> Range<u64> {
-        self.file.bytes_of(&self.blocks)
-    }
-
-    fn length(&self) -> u64 {
-        let bytes = self.bytes();
-        bytes.end - bytes.start
-    }
-
-    fn is_continued_by(&self, block: BlockId) -> bool {
-        self.file.block(self.blocks.end) == block
-            && self.blocks.end - self.blocks.start < REQUEST_BLOCKS
-    }
-}
-
-/// Adds items until there are `wanted`, or enough bytes.
-async fn fill(
-    items: &mut VecDeque<Item>,
-    gathered: &mut mpsc::UnboundedReceiver<Item>,
-    wanted: usize,
-) {
-    let mut bytes: u64 = items.iter().map(Item::length).sum();
-    while bytes < GATHERED_BYTES
-        && items.len() < wanted
-        && let Some(item) = gathered.recv().await
-    {
-        bytes += item.length();
-        items.push_back(item);
-    }
-}
-
-/// Adds as many items as one request takes.
-fn request_of(mut items: VecDeque<Item>, mut more: impl Iterator<Item = Item>) -> VecDeque<Item> {
-    let mut bytes: u64 = items.iter().map(Item::length).sum();
-    while bytes < REQUEST_BLOCKS * BLOCK_BYTES
-        && items.len() < REQUEST_ITEMS
-        && let Some(item) = more.next()
-    {
-        bytes += item.length();
-        items.push_back(item);
-    }
-    items
 }

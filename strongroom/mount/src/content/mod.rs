@@ -2,12 +2,14 @@
 //!
 //! ```text
 //! open, read --> what is missing or will be needed --> fetcher --> cluster, cache
-//!                blocks.rs, leases.rs, trails.rs, walks.rs
+//!                blocks.rs, leases.rs,                 batches.rs
+//!                trails.rs, walks.rs
 //! ```
 //!
 //! Bytes and permission are separate: [`Content::read`] returns what memory or the cache have. The caller hands bytes
 //! on only while [`Content::is_leased`]. Every method that waits goes on trying, so the caller limits the time.
 
+mod batches;
 mod blocks;
 mod fetcher;
 mod leases;
@@ -20,9 +22,10 @@ use crate::ids::{BLOCK_BYTES, File, Inode};
 use crate::lease::{LeaseTerms, Moment};
 use crate::names::Names;
 use crate::version::Version;
+use batches::BATCH_BLOCKS;
 use blocks::Need;
 use bytes::Bytes;
-use fetcher::{Fetcher, Lane, Order, REQUEST_BLOCKS, State};
+use fetcher::{Fetcher, Lane, Order, State};
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::ops::Range;
@@ -37,7 +40,7 @@ const SMALL_BLOCKS: u64 = 4;
 const STREAM_WINDOW: Window = Window {
     each: 256,
     all: 512,
-    together: REQUEST_BLOCKS,
+    together: BATCH_BLOCKS,
 };
 
 pub(crate) struct Content {

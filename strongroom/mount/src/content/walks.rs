@@ -1,7 +1,8 @@
 //! Reads ahead for readers that open the files of a folder in order.
 
+use super::batches::BATCH_ITEMS;
 use super::blocks::Need;
-use super::fetcher::{Lane, Order, REQUEST_ITEMS};
+use super::fetcher::{Lane, Order};
 use super::trails::Window;
 use super::{Content, beginning};
 use crate::ids::{File, Inode};
@@ -29,7 +30,7 @@ impl Content {
         let window = Window {
             each: WALK_FILES.min(all / 2),
             all,
-            together: REQUEST_ITEMS as u64,
+            together: BATCH_ITEMS as u64,
         };
         let (at, length) = (u64::from(position), listing.children.len() as u64);
         let ahead = self
