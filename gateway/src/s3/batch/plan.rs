@@ -6,7 +6,9 @@
 use super::lines::{Item, Wanted};
 use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, versioned};
 use crate::s3::call::{Call, Resources};
-use crate::s3::gate::{Access, Gate, Object, Permit, RangeReader, SeenBucket, Sight};
+use crate::s3::gate::{
+    Access, Gate, Object, Permit, PermittedRange, RangeReader, SeenBucket, Sight,
+};
 use crate::s3::members::{MemberError, MemberPlace, table_key, unless_refused};
 use crate::s3::protocol::error::{ToS3, custom_error, is_bucket_changed, range_not_satisfiable};
 use client::{GetError, LocatedRange};
@@ -116,7 +118,11 @@ impl Planner {
         let targets = items.into_iter().map(|item| self.target(item, source));
         let targets = join_all(targets.collect::<Vec<_>>()).await;
         let ranges = targets.iter().flatten().filter_map(|target| {
-            Some((&target.permit, target.range()?, target.item.wants_fillers()))
+            Some(PermittedRange {
+                permit: &target.permit,
+                range: target.range()?,
+                with_fillers: target.item.wants_fillers(),
+            })
         });
         let ranges: Vec<_> = ranges.collect();
         let mut located = self.ranges.locate(&ranges).await.into_iter();
@@ -261,11 +267,11 @@ impl Planner {
                 _ => error,
             })?;
             let found = place.range;
-            let wanted = (
-                &target.permit,
-                found.map_or(LookupRange::Nothing, lookup_range),
-                false,
-            );
+            let wanted = PermittedRange {
+                permit: &target.permit,
+                range: found.map_or(LookupRange::Nothing, lookup_range),
+                with_fillers: false,
+            };
             let located = self.ranges.locate(&[wanted]).await.pop();
             match located.expect("there is an answer to each lookup") {
                 Ok(located) if located.version == place.version => {

@@ -31,7 +31,7 @@ pub(crate) use account_permit::AccountPermit;
 pub(crate) use asker::{Gatehouse, origin_of};
 pub(crate) use decision::SeenBucket;
 pub(crate) use permit::Permit;
-pub(crate) use range_reader::RangeReader;
+pub(crate) use range_reader::{PermittedRange, RangeReader};
 
 use crate::auth::action::{Action, ActionKind, DELETE_BUCKET, LIST_BUCKET};
 use crate::auth::caller::{Requester, account_id};

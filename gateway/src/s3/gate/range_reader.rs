@@ -13,34 +13,47 @@ use types::wire::metadata::LookupRange;
 /// Locates and reads ranges for one request.
 pub(crate) struct RangeReader(Arc<Asker>);
 
+/// A range of an object that the caller may read.
+pub(crate) struct PermittedRange<'p> {
+    pub(crate) permit: &'p Permit<Object>,
+    pub(crate) range: LookupRange,
+    /// As in [`WantedRange`].
+    pub(crate) with_fillers: bool,
+}
+
 impl RangeReader {
     pub(super) fn new(asker: Arc<Asker>) -> Self {
         Self(asker)
     }
 
-    /// Locates ranges in one call. The answers are in the same order. Each range comes with
-    /// [`WantedRange::with_fillers`].
+    /// Locates ranges in one call. The answers are in the same order.
     pub(crate) async fn locate(
         &self,
-        wanted: &[(&Permit<Object>, LookupRange, bool)],
+        wanted: &[PermittedRange<'_>],
     ) -> Vec<Result<LocatedRange, GetError>> {
-        let possible = wanted.iter().filter_map(|(permit, range, with_fillers)| {
-            let version = permit.stored_version(()).ok()?;
-            Some(WantedRange {
-                bucket: permit.seen.known(),
-                key: permit.key().clone(),
-                version,
-                range: *range,
-                with_fillers: *with_fillers,
-            })
-        });
+        let possible = wanted.iter().filter_map(
+            |PermittedRange {
+                 permit,
+                 range,
+                 with_fillers,
+             }| {
+                let version = permit.stored_version(()).ok()?;
+                Some(WantedRange {
+                    bucket: permit.seen.known(),
+                    key: permit.key().clone(),
+                    version,
+                    range: *range,
+                    with_fillers: *with_fillers,
+                })
+            },
+        );
         let possible: Vec<_> = possible.collect();
         let mut located = self
             .0
             .scope(self.0.client().locate(&possible))
             .await
             .into_iter();
-        let answers = wanted.iter().map(|(permit, ..)| {
+        let answers = wanted.iter().map(|PermittedRange { permit, .. }| {
             permit.stored_version(GetError::NoSuchVersion)?;
             located.next().expect("there is an answer to each lookup")
         });

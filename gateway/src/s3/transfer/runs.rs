@@ -4,7 +4,7 @@
 
 use super::pack::{Content, Entry};
 use super::plan::PlannedEntry;
-use crate::s3::gate::RangeReader;
+use crate::s3::gate::{PermittedRange, RangeReader};
 use bytes::Bytes;
 use client::LocatedRange;
 use types::wire::metadata::LookupRange;
@@ -50,7 +50,11 @@ pub(super) async fn read_together(
             return None;
         }
         if let Some((permit, version)) = &planned.read {
-            wanted.push((&**permit, LookupRange::All, false));
+            wanted.push(PermittedRange {
+                permit,
+                range: LookupRange::All,
+                with_fillers: false,
+            });
             versions.push(*version);
         }
     }
