@@ -5,10 +5,16 @@ use std::path::{Path, PathBuf};
 use strongroom_tests::place;
 
 #[derive(Clone, clap::Args)]
-pub(crate) struct Given {
+pub(crate) struct GivenStrongroom {
     /// Measure this `strongroom`, not a release build of the workspace
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
+}
+
+#[derive(Clone, clap::Args)]
+pub(crate) struct Given {
+    #[command(flatten)]
+    strongroom: GivenStrongroom,
     /// Use this load program of `benches`. With `--program`, nothing is built
     #[arg(long, value_name = "FILE")]
     load: Option<PathBuf>,
@@ -21,10 +27,20 @@ pub(crate) struct Programs {
     pub(crate) profile: &'static str,
 }
 
+impl GivenStrongroom {
+    /// Builds it, unless it was given.
+    pub(crate) fn build(&self) -> Result<PathBuf> {
+        if self.program.is_none() {
+            crate::build_servers()?;
+        }
+        find(self.program.as_deref(), "strongroom")
+    }
+}
+
 impl Given {
     /// Builds what was not given.
     pub(crate) fn build(&self) -> Result<Programs> {
-        if self.program.is_none() || self.load.is_none() {
+        if self.strongroom.program.is_none() || self.load.is_none() {
             crate::build_servers()?;
         }
         self.built()
@@ -32,13 +48,7 @@ impl Given {
 
     /// The programs after [`Self::build`].
     pub(crate) fn built(&self) -> Result<Programs> {
-        let release = place::target()?.join("release");
-        let find = |given: Option<&Path>, name: &str| {
-            let path = given.map_or_else(|| release.join(name), Path::to_owned);
-            let found = path.canonicalize();
-            found.with_context(|| format!("looking for the program {}", path.display()))
-        };
-        let strongroom = find(self.program.as_deref(), "strongroom")?;
+        let strongroom = find(self.strongroom.program.as_deref(), "strongroom")?;
         // Cargo names the folder after the profile.
         let is_release = strongroom
             .parent()
@@ -49,4 +59,11 @@ impl Given {
             load: find(self.load.as_deref(), "load")?,
         })
     }
+}
+
+fn find(given: Option<&Path>, name: &str) -> Result<PathBuf> {
+    let built = place::target()?.join("release").join(name);
+    let path = given.unwrap_or(&built);
+    let found = path.canonicalize();
+    found.with_context(|| format!("looking for the program {}", path.display()))
 }

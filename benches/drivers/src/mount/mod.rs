@@ -7,16 +7,16 @@ mod clients;
 mod readers;
 
 use crate::delivery::{Delivery, FOLDER_FILES, SMALL_BYTES};
+use crate::programs::GivenStrongroom;
 use crate::servers::{Audit, Server};
 use anyhow::{Context, Result, ensure};
 use bench_report::Report;
 use clients::{Client, Clients};
 use readers::{read, read_at_random, read_in_order};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
-use strongroom_tests::place;
 use strongroom_tests::process::Vitals;
 use xtask_tools::python::Python;
 use xtask_tools::workspace::Workspace;
@@ -42,9 +42,8 @@ pub struct Options {
     names: u64,
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
-    /// Measure this `strongroom`, not a release build of the workspace
-    #[arg(long, value_name = "FILE")]
-    program: Option<PathBuf>,
+    #[command(flatten)]
+    strongroom: GivenStrongroom,
 }
 
 /// Reads through the mount of a client. Returns how much it has read.
@@ -57,12 +56,7 @@ struct Bench<'a> {
 }
 
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
-    let strongroom = match &options.program {
-        Some(program) => program.canonicalize()?,
-        None => crate::build_servers()
-            .and(place::target())?
-            .join("release/strongroom"),
-    };
+    let strongroom = options.strongroom.build()?;
     debian::program("fusermount3", &["fuse3"])?;
     let server = Server::deployed(&strongroom, 0, Audit::Off)?;
     let clients = Clients {
