@@ -19,10 +19,10 @@ def make(number: int, form: str) -> bytes:
     head = {"index.txt": _marked(f"<<content {number}>>", 100)}
     one, two = ({it: _marked(member_mark(number, it).decode(), 3000)} for it in MEMBERS)
     if form == "joined":
-        return _tar(head | one) + _tar(two)
+        return tar_of(head | one) + tar_of(two)
     if form == "linked":
-        return _tar(head | one | {"original.jpg": two[MEMBERS[1]], MEMBERS[1]: "original.jpg"})
-    return _tar(head | one | two)
+        return tar_of(head | one | {"original.jpg": two[MEMBERS[1]], MEMBERS[1]: "original.jpg"})
+    return tar_of(head | one | two)
 
 
 def number_in(body: bytes) -> int | None:
@@ -56,7 +56,7 @@ def _marked(mark: str, size: int) -> bytes:
     return mark.encode() + random.Random(mark).randbytes(size - len(mark))
 
 
-def _tar(members: dict[str, bytes | str]) -> bytes:
+def tar_of(members: dict[str, bytes | str]) -> bytes:
     """A text is the target of a hard link."""
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w") as archive:

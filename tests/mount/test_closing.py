@@ -2,17 +2,16 @@
 
 import contextlib
 import errno
-import io
 import os
 import signal
 import subprocess
 import sys
-import tarfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from conftest import sleep_until
+from life.contents import tar_of
 from life.mounts import CLOSE_WITHIN
 from life.s3 import keys_of
 from life.site import until
@@ -115,19 +114,9 @@ def test_a_name_that_is_used_again_is_another_version(hall, mount):
             (folder / name).read_bytes()
 
 
-def shard(members):
-    out = io.BytesIO()
-    with tarfile.open(fileobj=out, mode="w") as archive:
-        for name, body in members.items():
-            member = tarfile.TarInfo(name)
-            member.size = len(body)
-            archive.addfile(member, io.BytesIO(body))
-    return out.getvalue()
-
-
 def test_an_erasure_closes_objects_and_shards(hall, mount):
     members = {"1.jpg": b"first", "2.jpg": BODY * 8, "3.jpg": b"third"}
-    bucket = hall.version({"record": BODY, "other": BODY, "shard.tar": shard(members)})
+    bucket = hall.version({"record": BODY, "other": BODY, "shard.tar": tar_of(members)})
     folder = mount(f"s3://{bucket}--v1", *CACHE).folder
     readers = [Reader(folder, *[name] * 3) for name in ("record", "shard.tar")]
     targets = f"--erase {bucket}/record --erase-member {bucket}/shard.tar 2.jpg"
