@@ -250,7 +250,8 @@ pub fn refusal(error: &anyhow::Error) -> Option<&S3Refusal> {
     error.downcast_ref()
 }
 
-fn requested_wait(error: &anyhow::Error) -> Option<Duration> {
+/// The wait that the endpoint has asked for, if that is why a request has failed.
+pub fn requested_wait(error: &anyhow::Error) -> Option<Duration> {
     let refusal = refusal(error).filter(|it| it.status == StatusCode::SERVICE_UNAVAILABLE)?;
     Some(refusal.retry_after?.max(Duration::from_secs(1)))
 }

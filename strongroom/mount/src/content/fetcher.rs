@@ -176,9 +176,8 @@ impl Fetcher {
         items: &mut VecDeque<Item>,
         unanswered: Option<Unanswered>,
     ) -> Result<(), Failure> {
-        let sent = Moment::now();
         let ranges = Vec::from_iter(items.iter().map(|it| (&*it.file, it.bytes())));
-        let mut entries = self.version.read(ranges).await?;
+        let (mut entries, sent) = self.version.read(ranges).await?;
         drop(unanswered);
         while let Some(item) = items.front_mut() {
             match entries.begin(item.length()).await? {

@@ -42,7 +42,7 @@ impl Content {
         }
         let next_folder = tree
             .next_folder(folder)
-            .filter(|_| listing.is_complete && ahead.end == length);
+            .filter(|_| listing.is_complete() && ahead.end == length);
         // The walk may end with this folder, so the next one gets only half as much.
         let beyond = (ahead.end - at).min(window.together).div_ceil(2);
         let files = files_at(&tree, folder, ahead);

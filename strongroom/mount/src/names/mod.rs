@@ -19,7 +19,7 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use s3_endpoint::Listing;
 use std::collections::HashMap;
 use std::sync::Arc;
-use tree::Listed;
+use tree::{FolderListing, Listed};
 use types::background::essential;
 use types::wire::metadata::WallTime;
 use types::wire::trail::parse_time;
@@ -76,7 +76,7 @@ impl Names {
             {
                 let tree = self.tree();
                 let found = tree.find(folder, name);
-                if found.is_some() || tree.listing(folder).is_some_and(|it| it.is_complete) {
+                if found.is_some() || tree.listing(folder).is_some_and(FolderListing::is_complete) {
                     return Ok(found);
                 }
             }
@@ -136,7 +136,7 @@ impl Names {
     fn is_listed_to(&self, folder: Inode, position: usize) -> bool {
         let tree = self.tree();
         let listing = tree.listing(folder);
-        listing.is_some_and(|it| it.is_complete || position < it.children.len())
+        listing.is_some_and(|it| it.is_complete() || position < it.children.len())
     }
 
     async fn look_up_singly(
@@ -151,13 +151,13 @@ impl Names {
         }
         self.count_single_lookup(folder);
         let as_folder = format!("{name}/");
-        let page = persist(|_| self.version.list(&key, 8, None)).await?;
+        let (page, _) = persist(|_| self.version.list(&key, 8, None)).await?;
         let is_truncated = page.is_truncated;
         let mut entries = entries_of(page, &prefix);
         let has_passed_folder = !is_truncated || entries.iter().any(|it| it.rest >= as_folder);
         if !has_passed_folder {
             let inside = format!("{key}/");
-            let page = persist(|_| self.version.list(&inside, 1, None)).await?;
+            let (page, _) = persist(|_| self.version.list(&inside, 1, None)).await?;
             if !entries_of(page, &inside).is_empty() {
                 entries.push(subfolder(as_folder.clone()));
             }
@@ -198,7 +198,7 @@ impl Names {
 
     async fn fetch_page(&self, folder: Inode) -> Result<(), Failure> {
         let token = match self.tree().listing(folder) {
-            Some(listing) if listing.is_complete => return Ok(()),
+            Some(listing) if listing.is_complete() => return Ok(()),
             listing => listing.and_then(|it| it.token.clone()),
         };
         self.check_room()?;
@@ -224,8 +224,8 @@ impl Names {
         limit: u32,
         token: Option<String>,
     ) -> Result<Listing, Failure> {
-        let (prefix, sent) = (self.tree().key(folder), Moment::now());
-        let page = self.version.list(&prefix, limit, token.as_deref()).await?;
+        let prefix = self.tree().key(folder);
+        let (page, sent) = self.version.list(&prefix, limit, token.as_deref()).await?;
         self.folders.lock().entry(folder).or_default().leased_until = sent + self.terms.length;
         Ok(page)
     }

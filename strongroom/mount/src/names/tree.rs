@@ -41,7 +41,6 @@ pub(crate) struct Node {
 #[derive(Default)]
 pub(crate) struct FolderListing {
     pub(crate) children: Vec<Inode>,
-    pub(crate) is_complete: bool,
     /// Continues the listing.
     pub(super) token: Option<String>,
     held_back: Vec<Listed>,
@@ -68,6 +67,12 @@ impl Node {
 
     fn part(&self) -> &str {
         &self.text[..self.part_length.into()]
+    }
+}
+
+impl FolderListing {
+    pub(crate) fn is_complete(&self) -> bool {
+        self.token.is_none()
     }
 }
 
@@ -170,7 +175,7 @@ impl Tree {
             self.nodes[index(inode)].position = u32::try_from(listing.children.len()).ok();
             listing.children.push(inode);
         }
-        (listing.is_complete, listing.token) = (token.is_none(), token);
+        listing.token = token;
         self.listings.insert(folder, listing);
     }
 

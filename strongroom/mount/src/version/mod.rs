@@ -1,6 +1,7 @@
 //! The data set version in the cluster. Each request is sent once; callers repeat it.
 //!
 //! A name can be used again, so each line of a batch names the version's identity, and each listing must state it.
+//! If a gateway asks for a pause, all requests keep it: they count against the same ceiling.
 
 mod entries;
 
@@ -8,11 +9,13 @@ pub(crate) use entries::Entries;
 
 use crate::failure::Failure;
 use crate::ids::File;
+use crate::lease::Moment;
 use crate::notices::notice;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use cli::client::location::Location;
-use cli::client::s3_client::refusal;
+use cli::client::s3_client::{refusal, requested_wait};
+use parking_lot::Mutex;
 use reqwest::Method;
 use s3_endpoint::{
     CredentialError, Listing, S3Answer, S3Endpoint, S3Response, TIMEOUT, is_bad_certificate,
@@ -20,17 +23,22 @@ use s3_endpoint::{
 use serde::Serialize;
 use std::ops::Range;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 const IDENTITY: &str = "x-strongroom-dataset-identity";
 const GONE: &str = "the data set version was removed, or your label does not cover it any more";
 /// A request is given up when nothing arrives for so long. A busy gateway lets a batch wait for up to 50 s.
 const SILENCE: Duration = Duration::from_secs(55);
+/// The longest that a gateway asks for.
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// How the gateways of 0.3.0 refuse a line.
+const UNKNOWN_FIELD: &str = "unknown field `identity`";
 
 pub(crate) struct Version {
     endpoint: S3Endpoint,
     bucket: String,
     identity: String,
+    paused_until: Mutex<Instant>,
 }
 
 /// An item of a batch.
@@ -74,6 +82,7 @@ impl Version {
             identity: identity.to_owned(),
             bucket: bucket.clone(),
             endpoint,
+            paused_until: Mutex::new(Instant::now()),
         })
     }
 
@@ -81,15 +90,16 @@ impl Version {
         &self.identity
     }
 
-    /// Up to `limit` objects and folders that begin with `prefix`.
+    /// Up to `limit` objects and folders that begin with `prefix`, and when the request was sent.
     pub(crate) async fn list(
         &self,
         prefix: &str,
         limit: u32,
         token: Option<&str>,
-    ) -> Result<Listing, Failure> {
-        let answer = list(&self.endpoint, &self.bucket, prefix, limit, token).await;
-        let answer = answer.map_err(|error| failure(&error))?;
+    ) -> Result<(Listing, Moment), Failure> {
+        let (answer, sent) = self
+            .send(list(&self.endpoint, &self.bucket, prefix, limit, token))
+            .await?;
         if identity_of(&answer) != Some(&self.identity) {
             return Err(Failure::Refused(GONE.into()));
         }
@@ -99,14 +109,14 @@ impl Version {
             keys.all(|key| key.starts_with(prefix))
                 && page.is_truncated == page.next_continuation_token.is_some()
         });
-        page.ok_or_else(|| garbled("a listing"))
+        Ok((page.ok_or_else(|| garbled("a listing"))?, sent))
     }
 
-    /// Asks for ranges of files. An empty range only asks for permission.
+    /// Asks for ranges of files. An empty range only asks for permission. Also returns when the request was sent.
     pub(crate) async fn read(
         &self,
         ranges: Vec<(&File, Range<u64>)>,
-    ) -> Result<Entries<S3Response>, Failure> {
+    ) -> Result<(Entries<S3Response>, Moment), Failure> {
         let mut lines = Vec::new();
         for (number, (file, range)) in ranges.into_iter().enumerate() {
             let line = Line {
@@ -122,8 +132,28 @@ impl Version {
         let query = [("batch", ""), ("missing", "mark")];
         let (method, body) = (Method::POST, (lines.into(), TIMEOUT));
         let opening = self.endpoint.open(&method, &self.bucket, &query, &[], body);
-        let response = unless_silent(opening).await;
-        Ok(Entries::new(response.map_err(|error| failure(&error))?))
+        let (response, sent) = self.send(unless_silent(opening)).await?;
+        Ok((Entries::new(response), sent))
+    }
+
+    /// Returns the answer, and when the request was sent.
+    async fn send<T>(
+        &self,
+        request: impl Future<Output = Result<T>>,
+    ) -> Result<(T, Moment), Failure> {
+        let pause_end = || Some(*self.paused_until.lock()).filter(|it| Instant::now() < *it);
+        while let Some(until) = pause_end() {
+            sleep_until(until).await;
+        }
+        let sent = Moment::now();
+        let answer = request.await.map_err(|error| {
+            if let Some(pause) = requested_wait(&error) {
+                let mut until = self.paused_until.lock();
+                *until = (Instant::now() + pause.min(MAX_PAUSE)).max(*until);
+            }
+            failure(&error)
+        });
+        Ok((answer?, sent))
     }
 }
 
@@ -167,7 +197,7 @@ fn failure(error: &anyhow::Error) -> Failure {
     noticed(match refusal(error) {
         Some(it) if it.code == "NoSuchBucket" => Failure::Refused(GONE.into()),
         // During an upgrade, the next attempt may reach a newer one.
-        Some(it) if it.to_string().contains("unknown field") => {
+        Some(it) if it.code == "InvalidRequest" && it.to_string().contains(UNKNOWN_FIELD) => {
             Failure::Unavailable("a gateway is too old for `mount`; upgrade the cluster".into())
         }
         Some(it) if it.is_transient() => Failure::Unavailable(it.to_string().into()),
