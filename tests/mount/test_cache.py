@@ -1,7 +1,11 @@
 """The cache serves later epochs, holds nothing readable, and never fails a read."""
 
+import ctypes
 import os
 import random
+import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -15,6 +19,9 @@ BODIES = {
     for number in range(80)
 }
 TOTAL = sum(map(len, BODIES.values()))
+# More than the blocks that may wait for the disk.
+LARGE = bytes(range(251)) * 300_000
+PIDFD_GETFD = 438
 
 pytestmark = pytest.mark.skipif(
     not IS_REAL_ROOT,
@@ -44,6 +51,13 @@ class Job:
         before, rows = self.fetched, self.hall.reads(self.reader)
         self.fetched = sum(row["bytes"] for row in rows)
         return self.fetched - before
+
+    def drop_pages_of_cache(self):
+        """For a file system that cannot open a file without a name again."""
+        process = os.pidfd_open(self.mount.process.pid)
+        file = ctypes.CDLL(None).syscall(PIDFD_GETFD, process, int(self.file.name), 0)
+        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+        os.close(file)
 
     def await_size(self, size):
         assert until(lambda: self.file.stat().st_size >= size, pause=0.05)
@@ -85,3 +99,28 @@ def test_a_full_disk_only_costs_speed(hall, mount, corpus):
     job.epoch()
     assert until(lambda: "No space left" in job.mount.log.read_text())
     assert 0.7 < job.epoch() / TOTAL < 0.8
+
+
+def test_a_disk_that_hangs_only_costs_speed(hall, mount, corpus):
+    """Method: the disk is a folder that rclone serves, and rclone is frozen."""
+    for folder in ("behind", "hanging"):
+        Path(folder).mkdir()
+    command = [Path(sys.executable).with_name("rclone"), "mount", "behind", "hanging"]
+    command += ["--config=/dev/null", "--vfs-cache-mode=writes", "--cache-dir=kept"]
+    with subprocess.Popen(command, stderr=subprocess.DEVNULL) as disk:
+        try:
+            assert until(lambda: os.path.ismount("hanging"), pause=0.05)
+            job = Job(hall, mount, corpus, "1GB", "hanging")
+            job.epoch()
+            assert job.epoch() < TOTAL / 10
+            options = ["--cache", "hanging", "--cache-size", "1GB"]
+            writing = mount(f"s3://{hall.version({'large': LARGE})}--v1", *options)
+            job.drop_pages_of_cache()
+            disk.send_signal(signal.SIGSTOP)
+            # The first one finds blocks in memory.
+            assert job.epoch() + job.epoch() >= TOTAL
+            is_equal = (writing.folder / "large").read_bytes() == LARGE
+            assert is_equal
+            assert all("disk is too slow" in it.log.read_text() for it in (job.mount, writing))
+        finally:
+            disk.kill()
