@@ -130,6 +130,10 @@ def gateways(hall):
     hall.await_gateways()
 
 
+def is_mounted(folder):
+    return f"\nstrongroom {folder} " in Path("/proc/self/mounts").read_text()
+
+
 def sleep_until(moment):
     time.sleep(max(0, moment - time.monotonic()))
 

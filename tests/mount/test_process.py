@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from conftest import IS_REAL_ROOT
+from conftest import IS_REAL_ROOT, is_mounted
 from life.mounts import Mount
 from life.site import mount as mount_volume
 from life.site import shell, until
@@ -18,10 +18,6 @@ ADA, BOB = 1001, 1002
 @pytest.fixture(scope="module")
 def corpus(hall):
     return hall.version({"train/a": b"text"})
-
-
-def is_mounted(folder):
-    return f"\nstrongroom {folder} " in Path("/proc/self/mounts").read_text()
 
 
 def test_mistakes_say_what_to_do(mount, corpus):

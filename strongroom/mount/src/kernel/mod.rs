@@ -3,16 +3,20 @@
 //! ```text
 //! requests.rs      answers lookups, listings, opens and reads
 //! patience.rs      gives up a request that waits
-//! open_files.rs    renews the leases of open files, and drops their pages
+//! open_files.rs    renews the leases of open files, and notices their end
+//! pages.rs         has the kernel drop the pages of a file
+//! waiting_reads.rs the reads that hold pages locked
 //! mount_point.rs   the folder before and after
 //! signals.rs       what ends a mount
 //! ```
 
 pub(crate) mod mount_point;
 mod open_files;
+mod pages;
 mod patience;
 mod requests;
 pub(crate) mod signals;
+mod waiting_reads;
 
 use crate::content::Content;
 use crate::lease::LeaseTerms;
@@ -59,7 +63,7 @@ impl Mount {
         let requests = Requests::new(names, Arc::clone(&files), options.patience);
         let session = Session::new(requests, folder, &config(options.allow_other));
         let mut session = session.map_err(|error| explained(&error, folder))?;
-        files.notifier.get_or_init(|| session.notifier());
+        files.pages.notifier.get_or_init(|| session.notifier());
         let unmounter = session.unmount_callable();
         tokio::spawn(essential(
             "leases",
@@ -67,7 +71,7 @@ impl Mount {
         ));
         let (end, ended) = oneshot::channel();
         // After an unmount, the session lasts as long as programs have files open.
-        host::process_end::spawn_abandonable(move || drop(end.send(session.run())));
+        std::thread::spawn(move || drop(end.send(session.run())));
         Ok(Self {
             files,
             unmounter,

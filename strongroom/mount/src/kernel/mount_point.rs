@@ -76,8 +76,10 @@ pub(crate) fn be_janitor(folder: &Path) -> Result<()> {
         let status = fs::read_to_string(format!("/proc/{mount}/status")).unwrap_or_default();
         let is_dying = status.contains("\nState:\tZ");
         if is_dying && was_dying {
-            // Without the right to do it, only an administrator can help.
-            drop(abort(folder));
+            // A container may lack the list of connections. Root can abort without it.
+            if abort(folder).is_err() {
+                let _denied = unmount(folder, UnmountFlags::FORCE | UnmountFlags::DETACH);
+            }
         }
         was_dying = is_dying;
     }

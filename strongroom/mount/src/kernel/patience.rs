@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 
 /// A waiting request looks for a reason to give up so often.
 const TICK: Duration = Duration::from_millis(100);
-/// A shorter wait is not interrupted by a signal.
-const INTERRUPTIBLE_AFTER: Duration = Duration::from_secs(1);
+/// It looks for a signal only so often: that reads a file, and thousands of requests may wait.
+const SIGNAL_TICK: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum GiveUp {
@@ -28,13 +28,23 @@ impl From<GiveUp> for Errno {
     }
 }
 
-/// Returns when a request of this thread should wait no longer.
-pub(super) async fn run_out(
+/// Does the work for a request of this thread, unless that should wait no longer.
+pub(super) async fn within<T>(
     patience: Duration,
     thread: u32,
     is_cancelled: impl Fn() -> bool,
-) -> GiveUp {
+    work: impl Future<Output = T>,
+) -> Result<T, GiveUp> {
+    tokio::select! {
+        biased;
+        done = work => Ok(done),
+        reason = run_out(patience, thread, is_cancelled) => Err(reason),
+    }
+}
+
+async fn run_out(patience: Duration, thread: u32, is_cancelled: impl Fn() -> bool) -> GiveUp {
     let began = Instant::now();
+    let mut looked_for_signal = began;
     loop {
         sleep(TICK).await;
         if is_cancelled() {
@@ -46,8 +56,11 @@ pub(super) async fn run_out(
             );
             return GiveUp::Timeout;
         }
-        if began.elapsed() >= INTERRUPTIBLE_AFTER && is_being_stopped(thread) {
-            return GiveUp::Interrupted;
+        if looked_for_signal.elapsed() >= SIGNAL_TICK {
+            if is_being_stopped(thread) {
+                return GiveUp::Interrupted;
+            }
+            looked_for_signal = Instant::now();
         }
     }
 }

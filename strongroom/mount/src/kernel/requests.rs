@@ -16,7 +16,6 @@ use rustix::process::{getgid, getuid};
 use std::ffi::OsStr;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Waker};
 use std::time::{Duration, SystemTime};
 use tokio::runtime::Handle;
@@ -229,20 +228,18 @@ impl Filesystem for Requests {
                 let pieces = server.files.content.read(&read.file, range.clone()).await?;
                 read.admit().await.map(|()| pieces)
             };
-            let patience = if read.is_repeated { BRIEFLY } else { server.patience };
-            let is_in_the_way = || read.waiting.is_in_the_way.load(Ordering::Relaxed);
-            let pieces = tokio::select! {
-                biased;
-                pieces = bytes => pieces.map_err(|failure| errno(&failure)),
-                reason = patience::run_out(patience, thread, || is_in_the_way() || server.files.is_ending()) => {
-                    if reason == GiveUp::Timeout && !read.is_repeated {
-                        read.note_timeout();
-                    }
-                    Err(reason.into())
-                }
+            let patience = if read.is_repeated {
+                BRIEFLY
+            } else {
+                server.patience
             };
+            let is_cancelled = || read.is_in_the_way() || server.files.is_ending();
+            let pieces = patience::within(patience, thread, is_cancelled, bytes).await;
+            if matches!(pieces, Err(GiveUp::Timeout)) && !read.is_repeated {
+                read.note_timeout();
+            }
             drop(read);
-            match pieces {
+            match errno_of(pieces) {
                 Ok(pieces) => {
                     // The kernel would take a short read for the end of the file.
                     let length: usize = pieces.iter().map(|it| it.len()).sum();
@@ -275,11 +272,7 @@ impl Server {
         thread: u32,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Errno> {
-        tokio::select! {
-            biased;
-            done = work => done.map_err(|failure| errno(&failure)),
-            reason = patience::run_out(self.patience, thread, || self.files.is_ending()) => Err(reason.into()),
-        }
+        errno_of(patience::within(self.patience, thread, || self.files.is_ending(), work).await)
     }
 
     /// The entries are `.`, `..` and the children. Each comes with the offset of the next one.
@@ -337,11 +330,13 @@ fn inode(number: INodeNo) -> Inode {
 }
 
 /// A program gets only the number, so the reason is printed. Failures of read-ahead do not come here.
-fn errno(failure: &Failure) -> Errno {
-    notice(failure);
-    match failure {
-        Failure::Refused(_) => Errno::EACCES,
-        Failure::Erased | Failure::Rewritten => Errno::ESTALE,
-        Failure::Unavailable(_) => Errno::EIO,
-    }
+fn errno_of<T>(waited: Result<Result<T, Failure>, GiveUp>) -> Result<T, Errno> {
+    waited?.map_err(|failure| {
+        notice(&failure);
+        match failure {
+            Failure::Refused(_) => Errno::EACCES,
+            Failure::Erased | Failure::Rewritten => Errno::ESTALE,
+            Failure::Unavailable(_) => Errno::EIO,
+        }
+    })
 }
