@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::RwLock;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use types::background::essential;
 
 /// Of one file. A host may have hundreds of gigabytes of it, and a piece that is stuck must not hold up all others.
@@ -28,15 +28,13 @@ const MIN_PIECE_BYTES: u64 = 1 << 20;
 const MAX_PIECE_BYTES: u64 = 64 << 20;
 /// If a gap takes longer, a new read has locked one of its pages.
 const STUCK: Duration = Duration::from_millis(100);
-/// With so many waiting reads, the kernel may hold back further ones, whose pages are locked all the same. Its limit for an
-/// ordinary user depends on the host's memory.
-const JAMMED_READS: usize = 256;
 
 #[derive(Default)]
 pub(super) struct Pages {
     /// Set before the first request.
     pub(super) notifier: OnceLock<Notifier>,
     waiting: Mutex<WaitingReads>,
+    jam_cleared: Mutex<Option<Instant>>,
     /// Shared during each call. The process must not exit meanwhile: that thread may wait for its answer.
     calls: Arc<RwLock<()>>,
 }
@@ -52,8 +50,7 @@ type Call = JoinHandle<io::Result<()>>;
 impl Pages {
     pub(super) fn note_read(self: &Arc<Self>, file: Inode, bytes: &Range<u64>) -> PageLock {
         let page = rustix::param::page_size() as u64;
-        let pages = bytes.start / page * page..bytes.end.next_multiple_of(page);
-        let (of, read) = (Arc::clone(self), self.waiting.lock().add(file, pages));
+        let (of, read) = (Arc::clone(self), self.waiting.lock().add(file, bytes, page));
         PageLock { of, read }
     }
 
@@ -110,29 +107,25 @@ impl Pages {
         gap: &Range<u64>,
         call: &mut Call,
     ) -> Option<io::Result<()>> {
-        let mut jam = Vec::new();
         loop {
             if let Ok(ended) = timeout(STUCK, &mut *call).await {
                 return Some(ended.unwrap_or_else(|panic| Err(panic.into())));
             }
-            let mut waiting = self.waiting.lock();
-            if !waiting.within(file, gap).is_empty() {
+            if self.waiting.lock().has_any(file, gap) {
                 return None;
             }
-            // Those that still wait make room for the ones that the kernel holds back.
-            waiting.mark_in_the_way(&jam);
-            jam = waiting.all();
-            if jam.len() < JAMMED_READS {
-                jam.clear();
+            // Thousands of calls may be stuck, and one of them is enough.
+            let mut cleared = self.jam_cleared.lock();
+            if cleared.is_none_or(|at| at.elapsed() >= STUCK) {
+                self.waiting.lock().clear_jam();
+                *cleared = Some(Instant::now());
             }
         }
     }
 
     async fn unblock(self: Arc<Self>, file: Inode, gap: Range<u64>, mut call: Call) {
         while timeout(STUCK, &mut call).await.is_err() {
-            let mut waiting = self.waiting.lock();
-            let reads = waiting.within(file, &gap);
-            waiting.mark_in_the_way(&reads);
+            self.waiting.lock().clear_range(file, &gap);
         }
     }
 }

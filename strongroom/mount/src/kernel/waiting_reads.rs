@@ -1,8 +1,15 @@
 //! The reads that hold pages of the kernel locked, by their place. This module does no I/O.
+//!
+//! Some must fail, so that pages can be dropped. One of several pages is read-ahead: if it fails, the kernel reads the page
+//! that a program needs again, alone. If a read of one page fails, a program may get the error. So those come last.
 
 use crate::ids::Inode;
 use std::collections::BTreeMap;
 use std::ops::Range;
+
+/// With so many, the kernel may hold back further reads, whose pages are locked all the same. Its limit for an ordinary
+/// user depends on the host's memory, and is higher than this from 4 GB on.
+const JAMMED_READS: usize = 1024;
 
 /// Ordered by file and position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,20 +29,26 @@ pub(super) struct WaitingReads {
 
 struct WaitingRead {
     end: u64,
+    is_read_ahead: bool,
     is_in_the_way: bool,
 }
 
 impl WaitingReads {
-    pub(super) fn add(&mut self, file: Inode, Range { start, end }: Range<u64>) -> ReadId {
+    pub(super) fn add(&mut self, file: Inode, bytes: &Range<u64>, page: u64) -> ReadId {
+        let (start, end) = (bytes.start / page * page, bytes.end.next_multiple_of(page));
         self.added += 1;
         self.longest = self.longest.max(end - start);
-        let (serial, is_in_the_way) = (self.added, false);
         let id = ReadId {
             file,
             start,
-            serial,
+            serial: self.added,
         };
-        self.reads.insert(id, WaitingRead { end, is_in_the_way });
+        let read = WaitingRead {
+            end,
+            is_read_ahead: end - start > page,
+            is_in_the_way: false,
+        };
+        self.reads.insert(id, read);
         id
     }
 
@@ -43,12 +56,8 @@ impl WaitingReads {
         self.reads.remove(&id);
     }
 
-    pub(super) fn all(&self) -> Vec<ReadId> {
-        self.reads.keys().copied().collect()
-    }
-
-    pub(super) fn within(&self, file: Inode, range: &Range<u64>) -> Vec<ReadId> {
-        self.overlapping(file, range).map(|(id, _)| id).collect()
+    pub(super) fn has_any(&self, file: Inode, range: &Range<u64>) -> bool {
+        self.overlapping(file, range).next().is_some()
     }
 
     /// The first part of the range for which no read waits. It is not empty.
@@ -63,17 +72,28 @@ impl WaitingReads {
         (start < range.end).then_some(start..range.end)
     }
 
-    /// Some of them may have ended.
-    pub(super) fn mark_in_the_way(&mut self, ids: &[ReadId]) {
-        for id in ids {
-            self.reads
-                .entry(*id)
-                .and_modify(|it| it.is_in_the_way = true);
+    /// A read in this range is in the way.
+    pub(super) fn clear_range(&mut self, file: Inode, range: &Range<u64>) {
+        self.fail_cheapest(self.overlapping(file, range).map(|(id, _)| id).collect());
+    }
+
+    /// Makes room for reads that the kernel may be holding back.
+    pub(super) fn clear_jam(&mut self) {
+        if self.reads.len() >= JAMMED_READS {
+            self.fail_cheapest(self.reads.keys().copied().collect());
         }
     }
 
     pub(super) fn is_in_the_way(&self, id: ReadId) -> bool {
         self.reads.get(&id).is_some_and(|it| it.is_in_the_way)
+    }
+
+    fn fail_cheapest(&mut self, among: Vec<ReadId>) {
+        let has_read_ahead = among.iter().any(|id| self.reads[id].is_read_ahead);
+        for id in among {
+            let read = self.reads.get_mut(&id).expect("it waits");
+            read.is_in_the_way |= read.is_read_ahead || !has_read_ahead;
+        }
     }
 
     /// In order, and with their ends.
@@ -96,13 +116,32 @@ mod tests {
     #[test]
     fn a_gap_lies_between_the_reads_of_its_file() {
         let (mut reads, file) = (WaitingReads::default(), Inode(2));
-        let ids = [60..70, 12..15, 0..20, 70..75, 95..120].map(|it| reads.add(file, it));
-        reads.add(Inode(3), 0..50);
+        let ids = [60..70, 12..15, 0..20, 70..75, 95..120].map(|it| reads.add(file, &it, 1));
+        reads.add(Inode(3), &(0..50), 1);
         assert_eq!(reads.first_gap(file, &(10..100)), Some(20..60));
         assert_eq!(reads.first_gap(file, &(60..100)), Some(75..95));
         assert_eq!(reads.first_gap(file, &(95..100)), None);
         reads.remove(ids[4]);
         assert_eq!(reads.first_gap(file, &(95..100)), Some(95..100));
         assert_eq!(reads.first_gap(file, &(100..100)), None);
+    }
+
+    /// A read that a program may need fails only when no read-ahead is left, and only in the range or in a jam.
+    #[test]
+    fn read_ahead_fails_first() {
+        let (mut reads, file) = (WaitingReads::default(), Inode(2));
+        let ids = [0..25, 31..35, 90..100].map(|it| reads.add(file, &it, 10));
+        let marks = |reads: &WaitingReads| ids.map(|it| reads.is_in_the_way(it));
+        reads.clear_jam();
+        assert_eq!(marks(&reads), [false, false, false]);
+        reads.clear_range(file, &(0..50));
+        assert_eq!(marks(&reads), [true, false, false]);
+        reads.remove(ids[0]);
+        reads.clear_range(file, &(0..50));
+        assert_eq!(marks(&reads), [false, true, false]);
+
+        let jam = [(); JAMMED_READS].map(|()| reads.add(Inode(3), &(0..20), 10));
+        reads.clear_jam();
+        assert!(jam.iter().all(|it| reads.is_in_the_way(*it)) && !reads.is_in_the_way(ids[2]));
     }
 }
