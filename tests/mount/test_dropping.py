@@ -5,7 +5,9 @@ import ctypes
 import mmap
 import os
 import random
+import signal
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -35,6 +37,7 @@ def read_in_an_outage(hall, gateways, path):
     path.read_bytes()
     for hole in HOLES:
         os.posix_fadvise(file, hole, mmap.PAGESIZE, os.POSIX_FADV_DONTNEED)
+    assert readable_pages(file) > 0
     hall.service("kill", *gateways)
     threading.Thread(target=ask, daemon=True).start()
     return file
@@ -55,22 +58,39 @@ def waits_for_a_page(process):
     return False
 
 
+def freeze_while_stuck(process):
+    if not waits_for_a_page(process):
+        return False
+    process.send_signal(signal.SIGSTOP)
+    time.sleep(0.1)
+    if not (is_stuck := waits_for_a_page(process)):
+        process.send_signal(signal.SIGCONT)
+    return is_stuck
+
+
+@pytest.fixture(params=["host", "container"])
+def connections(request):
+    """A host has the list of FUSE's connections, and a container may not."""
+    if not IS_REAL_ROOT:
+        pytest.skip("only the real root can mount the list")
+    kinds = ["ramfs", "fusectl"] if request.param == "host" else ["ramfs"]
+    for kind in kinds:
+        shell("mount", "-t", kind, "none", CONNECTIONS)
+    yield
+    shell("umount", *[CONNECTIONS] * len(kinds))
+
+
 def test_new_reads_do_not_keep_pages_readable(hall, mount, corpus, gateways):
     path = mount(f"s3://{corpus}--v1").folder / "large"
     file = read_in_an_outage(hall, gateways, path)
-    assert readable_pages(file) > 0
     # The reads would wait for two minutes.
     assert until(lambda: readable_pages(file) == 0, 3 * CLOSE_WITHIN)
 
 
-@pytest.mark.skipif(not IS_REAL_ROOT, reason="only the real root can mount the list of connections")
-@pytest.mark.parametrize("connections", ["fusectl", "tmpfs"])
 def test_a_mount_that_is_killed_meanwhile_ends(hall, mount, corpus, gateways, connections):
-    """Method: the list of connections is there, as on a host, or hidden, as in a container."""
-    shell("mount", "-t", connections, "none", CONNECTIONS)
     mounted = mount(f"s3://{corpus}--v1")
     read_in_an_outage(hall, gateways, mounted.folder / "large")
-    assert until(lambda: waits_for_a_page(mounted.process), pause=0.01)
+    assert until(lambda: freeze_while_stuck(mounted.process), pause=0.01)
     mounted.process.kill()
     mounted.process.wait(30)
     assert until(lambda: not is_mounted(mounted.folder), pause=0.05)

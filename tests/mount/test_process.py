@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import stat
 import subprocess
 from pathlib import Path
@@ -18,6 +19,16 @@ ADA, BOB = 1001, 1002
 @pytest.fixture(scope="module")
 def corpus(hall):
     return hall.version({"train/a": b"text"})
+
+
+def janitor_of(mounted):
+    return int(subprocess.check_output(["pgrep", "-P", str(mounted.process.pid)]))
+
+
+def survives_signals(process):
+    """Whether it has started so far that it catches SIGQUIT, which comes after the others."""
+    caught = Path(f"/proc/{process}/status").read_text().partition("SigCgt:")[2].split()[0]
+    return int(caught, 16) >> (signal.SIGQUIT - 1) & 1
 
 
 def test_mistakes_say_what_to_do(mount, corpus):
@@ -47,20 +58,39 @@ def test_without_fuse_the_error_says_what_to_install(mount, corpus):
 def test_a_killed_mount_leaves_no_hung_folder(mount, corpus):
     killed = mount(f"s3://{corpus}--v1")
     os.open(killed.folder / "train/a", os.O_RDONLY)
+    assert until(lambda: survives_signals(janitor_of(killed)), pause=0.05)
+    for name in ("USR1", "TERM"):
+        shell("kill", f"-{name}", janitor_of(killed))
     killed.process.kill()
     assert until(lambda: not is_mounted(killed.folder), pause=0.05)
     assert os.listdir(killed.folder) == []
 
     # Its janitor is killed, too.
     killed = mount(f"s3://{corpus}--v1")
-    janitor = subprocess.check_output(["pgrep", "-P", str(killed.process.pid)])
-    shell("kill", "-9", str(int(janitor)), str(killed.process.pid))
+    shell("kill", "-9", janitor_of(killed), str(killed.process.pid))
     killed.process.wait()
     assert is_mounted(killed.folder)
     again = mount(f"s3://{corpus}--v1", home=killed.folder.parent)
     assert (again.folder / "train/a").read_text() == "text"
     shell("umount", again.folder)
     assert again.process.wait(30) == 0
+
+
+def test_a_mount_that_ends_leaves_its_successor(mount, corpus):
+    first = mount(f"s3://{corpus}--v1")
+    os.open(first.folder / "train/a", os.O_RDONLY)
+    shell("umount", "--lazy", first.folder)
+    second = mount(f"s3://{corpus}--v1", home=first.folder.parent)
+    assert first.end() == 0
+    assert (second.folder / "train/a").read_text() == "text"
+
+
+def test_a_mount_that_does_not_answer_is_named(mount, corpus):
+    frozen = mount(f"s3://{corpus}--v1")
+    frozen.process.send_signal(signal.SIGSTOP)
+    refused = mount(f"s3://{corpus}--v1", home=frozen.folder.parent, must=False)
+    frozen.process.send_signal(signal.SIGCONT)
+    assert "has a mount that does not answer" in refused.log.read_text()
 
 
 @pytest.fixture

@@ -38,7 +38,7 @@ use cli::client::location::Location;
 use content::Content;
 use host::process_end::{Exit, at_once};
 use kernel::signals::StopSignals;
-use kernel::{Mount, MountOptions, mount_point};
+use kernel::{Mount, MountOptions, janitor, mount_point};
 use lease::LeaseTerms;
 use names::Names;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
@@ -78,7 +78,7 @@ pub struct Options {
 /// Serves the folder until a signal arrives, or until somebody unmounts it.
 pub fn run(options: Options) -> Result<()> {
     if options.janitor {
-        return mount_point::be_janitor(&options.folder);
+        return janitor::run(&options.folder);
     }
     ensure!(
         !options.folder.starts_with("s3:"),

@@ -7,9 +7,11 @@
 //! pages.rs         has the kernel drop the pages of a file
 //! waiting_reads.rs the reads that hold pages locked
 //! mount_point.rs   the folder before and after
+//! janitor.rs       the process that unmounts after a kill
 //! signals.rs       what ends a mount
 //! ```
 
+pub(crate) mod janitor;
 pub(crate) mod mount_point;
 mod open_files;
 mod pages;
@@ -23,11 +25,12 @@ use crate::lease::LeaseTerms;
 use crate::names::Names;
 use anyhow::{Context, Result, anyhow};
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
+use janitor::Janitor;
+use mount_point::device_at;
 use open_files::OpenFiles;
 use requests::Requests;
 use std::io;
-use std::path::Path;
-use std::process::Child;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -47,7 +50,9 @@ pub(crate) struct Mount {
     files: Arc<OpenFiles>,
     unmounter: SessionUnmounter,
     ended: oneshot::Receiver<io::Result<()>>,
-    _janitor: Child,
+    folder: PathBuf,
+    device: u64,
+    _janitor: Janitor,
 }
 
 impl Mount {
@@ -58,11 +63,13 @@ impl Mount {
         content: Arc<Content>,
         options: MountOptions,
     ) -> Result<Self> {
-        let janitor = mount_point::start_janitor(folder)?;
+        let mut janitor = Janitor::start(folder)?;
         let files = OpenFiles::new(content);
         let requests = Requests::new(names, Arc::clone(&files), options.patience);
         let session = Session::new(requests, folder, &config(options.allow_other));
         let mut session = session.map_err(|error| explained(&error, folder))?;
+        let device = device_at(folder).context("looking at the mounted folder")?;
+        janitor.tell(device);
         files.pages.notifier.get_or_init(|| session.notifier());
         let unmounter = session.unmount_callable();
         tokio::spawn(essential(
@@ -76,6 +83,8 @@ impl Mount {
             files,
             unmounter,
             ended,
+            folder: folder.to_owned(),
+            device,
             _janitor: janitor,
         })
     }
@@ -87,9 +96,12 @@ impl Mount {
 
     /// Unmounts, also while files are open. Their reads fail from now on.
     pub(crate) async fn end(mut self) -> Result<()> {
-        let unmounted = self.unmounter.unmount();
         self.files.close_all().await;
-        unmounted.context("unmounting the folder")
+        // After a lazy unmount, the folder may have another mount.
+        if device_at(&self.folder).is_ok_and(|it| it != self.device) {
+            return Ok(());
+        }
+        self.unmounter.unmount().context("unmounting the folder")
     }
 }
 

@@ -1,24 +1,20 @@
 //! The folder before and after a mount.
-//!
-//! A killed mount leaves a folder in which everything fails. So a second process, the *janitor*, waits for the mount's
-//! end, and unmounts. FUSE's own `auto_unmount` does that for an ordinary user only from `fusermount3` 3.15 on. If the
-//! janitor was killed too, the next mount at that folder cleans up.
 
 use anyhow::{Context, Result, bail, ensure};
-use cli::client::own_program::user_command;
+use host::process_end::spawn_abandonable;
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::process::Command;
+use std::sync::mpsc;
 use std::time::Duration;
 
 const DEVICE: &str = "/dev/fuse";
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const INSTALL: &str = "install FUSE with `apt install fuse3` or `dnf install fuse3`";
 
 pub(crate) fn require_fuse() -> Result<()> {
@@ -58,48 +54,30 @@ pub(crate) fn prepare(folder: &Path) -> Result<PathBuf> {
     Ok(full)
 }
 
-/// The janitor acts when this process ends, or drops the child.
-pub(super) fn start_janitor(folder: &Path) -> Result<Child> {
-    let mut janitor = user_command(&["mount", "--janitor", "--", "janitor"]);
-    // In a group of its own, it outlives a signal to ours.
-    janitor.arg(folder).process_group(0).current_dir("/");
-    let janitor = janitor.stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
-    janitor.context("starting the process that unmounts after a kill")
-}
-
-pub(crate) fn be_janitor(folder: &Path) -> Result<()> {
-    let mount = std::os::unix::process::parent_id();
-    let (end, ended) = mpsc::channel();
-    std::thread::spawn(move || end.send(io::copy(&mut io::stdin(), &mut io::sink())));
-    let mut was_dying = false;
-    while let Err(RecvTimeoutError::Timeout) = ended.recv_timeout(Duration::from_secs(1)) {
-        let status = fs::read_to_string(format!("/proc/{mount}/status")).unwrap_or_default();
-        let is_dying = status.contains("\nState:\tZ");
-        if is_dying && was_dying {
-            // A container may lack the list of connections. Root can abort without it.
-            if abort(folder).is_err() {
-                let _denied = unmount(folder, UnmountFlags::FORCE | UnmountFlags::DETACH);
-            }
-        }
-        was_dying = is_dying;
-    }
-    unmount_if_dead(folder)
-}
-
-/// Fails all waiting requests. A mount that is killed while it drops pages may wait in the kernel for one of them, and
-/// then keeps its files open for good.
-fn abort(folder: &Path) -> io::Result<()> {
+/// Which file system is at the folder. For one of FUSE, this is the number of its connection. The mount is not asked.
+pub(super) fn device_at(folder: &Path) -> io::Result<u64> {
     let found = statx(CWD, folder, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())?;
-    let connection = u64::from(found.stx_dev_major) << 20 | u64::from(found.stx_dev_minor);
-    fs::write(format!("/sys/fs/fuse/connections/{connection}/abort"), "1")
+    Ok(u64::from(found.stx_dev_major) << 20 | u64::from(found.stx_dev_minor))
 }
 
-fn unmount_if_dead(folder: &Path) -> Result<()> {
+/// The file through which a connection is aborted.
+pub(super) fn abort_file(device: u64) -> String {
+    format!("/sys/fs/fuse/connections/{device}/abort")
+}
+
+/// Unmounts what a killed mount has left.
+pub(super) fn unmount_if_dead(folder: &Path) -> Result<()> {
+    let ((answer, answered), asked) = (mpsc::channel(), folder.to_owned());
     // The kernel does not keep the answer to `statfs`, so it asks the mount.
-    if !matches!(
-        rustix::fs::statfs(folder),
-        Err(Errno::NOTCONN | Errno::CONNABORTED)
-    ) {
+    spawn_abandonable(move || answer.send(rustix::fs::statfs(asked).err()));
+    let Ok(error) = answered.recv_timeout(ANSWER_TIMEOUT) else {
+        bail!(
+            "{} has a mount that does not answer. If its process is gone, run `echo 1 > {}`, or `umount -f` as root",
+            folder.display(),
+            abort_file(device_at(folder)?)
+        );
+    };
+    if !matches!(error, Some(Errno::NOTCONN | Errno::CONNABORTED)) {
         return Ok(());
     }
     // Only root may do that without the helper.

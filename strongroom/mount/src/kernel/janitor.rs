@@ -1,0 +1,78 @@
+//! The process that cleans up after a mount was killed.
+//!
+//! A killed mount leaves a folder in which everything fails. So the *janitor* waits for the mount's end, and unmounts.
+//! FUSE's own `auto_unmount` does that for an ordinary user only from `fusermount3` 3.15 on. If the janitor was killed too,
+//! the next mount at that folder cleans up.
+//!
+//! Its standard input brings the mount's device, and ends with the mount. By then, the folder may have another mount.
+
+use super::mount_point::{abort_file, device_at, unmount_if_dead};
+use super::signals::StopSignals;
+use anyhow::{Context, Result};
+use cli::client::own_program::user_command;
+use rustix::mount::{UnmountFlags, unmount};
+use std::fs;
+use std::io::{self, Write};
+use std::os::unix::process::{CommandExt, parent_id};
+use std::path::Path;
+use std::process::{ChildStdin, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+const TICK: Duration = Duration::from_secs(1);
+
+/// The janitor acts when this is dropped, or when the process ends.
+pub(super) struct Janitor(ChildStdin);
+
+impl Janitor {
+    pub(super) fn start(folder: &Path) -> Result<Self> {
+        let mut janitor = user_command(&["mount", "--janitor", "--", "janitor"]);
+        // In a group of its own, it outlives a signal to ours.
+        janitor.arg(folder).process_group(0).current_dir("/");
+        let janitor = janitor.stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
+        let janitor = janitor.context("starting the process that unmounts after a kill")?;
+        Ok(Self(janitor.stdin.expect("it is piped")))
+    }
+
+    /// A mount goes on without a janitor that was killed.
+    pub(super) fn tell(&mut self, device: u64) {
+        drop(writeln!(self.0, "{device}"));
+    }
+}
+
+pub(crate) fn run(folder: &Path) -> Result<()> {
+    let mount = parent_id();
+    // Schedulers signal all processes of a job. The handlers stay for good, and do nothing.
+    host::runtime::block_on(async { StopSignals::new().map(drop) })?;
+    let (line, lines) = mpsc::channel();
+    std::thread::spawn(move || {
+        io::stdin()
+            .lines()
+            .map_while(Result::ok)
+            .try_for_each(|it| line.send(it))
+    });
+    let (mut device, mut was_dying) = (None, false);
+    loop {
+        match lines.recv_timeout(TICK) {
+            Ok(line) => device = line.parse().ok(),
+            Err(RecvTimeoutError::Disconnected) => return unmount_if_dead(folder),
+            Err(RecvTimeoutError::Timeout) => {
+                let status = fs::read_to_string(format!("/proc/{mount}/status"));
+                let is_dying = status.is_ok_and(|it| it.contains("\nState:\tZ"));
+                if let Some(device) = device.filter(|_| is_dying && was_dying) {
+                    abort(folder, device);
+                }
+                was_dying = is_dying;
+            }
+        }
+    }
+}
+
+/// Fails all waiting requests. A mount that is killed while it drops pages may wait in the kernel for one of them, and
+/// then keeps its files open for good.
+fn abort(folder: &Path, device: u64) {
+    // A container may lack the list of connections. Root can abort without it.
+    if fs::write(abort_file(device), "1").is_err() && device_at(folder).ok() == Some(device) {
+        let _denied = unmount(folder, UnmountFlags::FORCE | UnmountFlags::DETACH);
+    }
+}
