@@ -5,11 +5,13 @@
 use super::batches::{Batch, Gathering, Item, Unanswered};
 use super::blocks::{Arrival, Blocks, Need};
 use super::leases::Leases;
+use super::pace::Pace;
 use crate::cache::Cache;
 use crate::failure::Failure;
 use crate::ids::{BlockId, File, Inode};
 use crate::lease::{LeaseTerms, Moment};
 use crate::version::Version;
+use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
@@ -36,6 +38,8 @@ pub(super) struct Fetcher {
 pub(super) struct State {
     pub(super) blocks: Blocks,
     pub(super) leases: Leases,
+    pub(super) block_pace: Pace,
+    pub(super) lease_pace: Pace,
     /// Files about which a gateway is being asked, and who waits for its answer.
     pub(super) asked: HashMap<Inode, Vec<oneshot::Sender<Result<(), Failure>>>>,
 }
@@ -83,6 +87,8 @@ impl Fetcher {
         let state = State {
             blocks: Blocks::new(MEMORY_BYTES),
             leases: Leases::new(terms),
+            block_pace: Pace::default(),
+            lease_pace: Pace::default(),
             asked: HashMap::new(),
         };
         let fetcher = Arc::new(Self {
@@ -159,7 +165,7 @@ impl Fetcher {
         let mut state = self.state.lock();
         for (block, bytes) in blocks.into_iter().zip(read) {
             let lost = || Failure::Unavailable("the cache has lost a block".into());
-            state.blocks.settle(block, &bytes.ok_or_else(lost));
+            state.settle(block, &bytes.ok_or_else(lost));
         }
     }
 
@@ -201,11 +207,12 @@ impl Fetcher {
     fn grant(&self, file: Inode, sent: Moment) {
         let mut state = self.state.lock();
         state.leases.grant(file, sent);
+        state.lease_pace.note(Moment::now());
         state.answer(file, &Ok(()));
     }
 
-    async fn deliver(&self, block: BlockId, bytes: bytes::Bytes) {
-        self.state.lock().blocks.settle(block, &Ok(bytes.clone()));
+    async fn deliver(&self, block: BlockId, bytes: Bytes) {
+        self.state.lock().settle(block, &Ok(bytes.clone()));
         if let Some(cache) = &self.cache {
             cache.offer(block, bytes).await;
         }
@@ -221,7 +228,7 @@ impl Fetcher {
         }
         let arrival: Arrival = Err(failure.clone());
         for number in blocks.clone() {
-            state.blocks.settle(file.block(number), &arrival);
+            state.settle(file.block(number), &arrival);
         }
         state.answer(file.inode, &Err(failure.clone()));
         drop(state);
@@ -232,6 +239,13 @@ impl Fetcher {
 }
 
 impl State {
+    fn settle(&mut self, block: BlockId, arrival: &Arrival) {
+        if arrival.is_ok() {
+            self.block_pace.note(Moment::now());
+        }
+        self.blocks.settle(block, arrival);
+    }
+
     fn answer(&mut self, file: Inode, answer: &Result<(), Failure>) {
         for reader in self.asked.remove(&file).unwrap_or_default() {
             // It may have given up.

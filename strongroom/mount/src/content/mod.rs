@@ -3,7 +3,7 @@
 //! ```text
 //! open, read --> what is missing or will be needed --> fetcher --> cluster, cache
 //!                blocks.rs, leases.rs,                 batches.rs
-//!                trails.rs, walks.rs
+//!                trails.rs, walks.rs, pace.rs
 //! ```
 //!
 //! Bytes and permission are separate: [`Content::read`] returns what memory or the cache have. The caller hands bytes
@@ -13,6 +13,7 @@ mod batches;
 mod blocks;
 mod fetcher;
 mod leases;
+mod pace;
 mod trails;
 mod walks;
 
@@ -193,12 +194,15 @@ impl Content {
     }
 
     fn read_ahead(&self, file: &Arc<File>, numbers: Range<u64>) {
+        let paced = self.fetcher.state.lock().block_pace.ahead(Moment::now());
+        let all = STREAM_WINDOW.all.min(paced);
+        let window = Window {
+            all,
+            ..STREAM_WINDOW
+        };
         for number in numbers {
             let (place, now) = ((number, file.block_count()), Moment::now());
-            let ahead = self
-                .streams
-                .lock()
-                .step(file.inode, place, STREAM_WINDOW, now);
+            let ahead = self.streams.lock().step(file.inode, place, window, now);
             if !ahead.is_empty() {
                 let (mut state, mut order) = (self.fetcher.state.lock(), Order::default());
                 self.fetcher

@@ -20,13 +20,19 @@ const WALK_FILES: u64 = 1024;
 impl Content {
     /// Reads ahead if this file continues a walk.
     pub(super) fn follow_walk(self: &Arc<Self>, file: &File) {
+        let paced = {
+            // A file may need only its bytes from the cache, or only a lease.
+            let (mut state, now) = (self.fetcher.state.lock(), Moment::now());
+            let by_blocks = state.block_pace.ahead(now) / beginning(file).end.max(1);
+            by_blocks.max(state.lease_pace.ahead(now))
+        };
         let tree = self.names.tree();
         let node = tree.node(file.inode);
         let (folder, Some(position)) = (node.parent, node.position) else {
             return;
         };
         let listing = tree.listing(folder).expect("the file has a position");
-        let all = WALK_BYTES / file.bytes_of(&beginning(file)).end.max(1);
+        let all = paced.min(WALK_BYTES / file.bytes_of(&beginning(file)).end.max(1));
         let window = Window {
             each: WALK_FILES.min(all / 2),
             all,
