@@ -184,7 +184,7 @@ def test_a_mount_that_ends_closes_its_files(hall, mount, stop):
     mounted.process.send_signal(stop)
     busy.communicate(timeout=60)
     assert mounted.process.wait(30) == 0
-    assert (reader.successes(), os.listdir(mounted.folder)) == ([], [])
+    assert (reader.successes(), mounted.folder.exists()) == ([], False)
 
 
 def test_only_open_files_are_checked_again(hall, mount):

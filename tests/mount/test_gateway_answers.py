@@ -51,17 +51,17 @@ def gateway():
 
 @pytest.fixture
 def refused_with(mount, gateway):
-    """A mount whose batches get these refusals, and then their bytes."""
+    """An impatient mount whose batches get these refusals, and then their bytes."""
 
-    def start(refusals, wait=60):
+    def start(refusals):
         gateway.refusals, url = iter(refusals), f"http://127.0.0.1:{gateway.server_port}"
         before = ["env", f"AWS_ENDPOINT_URL={url}", f"STRONGROOM_ENDPOINTS={url}"]
-        return mount("s3://mock--v1", "--wait", str(wait), before=before)
+        return mount("s3://mock--v1", "--wait", "1", before=before)
 
     return start
 
 
-def test_a_pause_that_a_gateway_asks_for_is_kept(refused_with, gateway):
+def test_a_pause_at_a_ceiling_is_kept_and_fails_no_read(refused_with, gateway):
     mounted = refused_with([refusal(503, "SlowDown", "Slow down.", {"retry-after": 2})])
     assert (mounted.folder / "a").read_text() == "text"
     assert gateway.batches[1] - gateway.batches[0] >= 2
@@ -69,7 +69,7 @@ def test_a_pause_that_a_gateway_asks_for_is_kept(refused_with, gateway):
 
 def test_an_old_gateway_is_named(refused_with):
     message = "Line 1: unknown field `identity`, expected one of `bucket`, `key` at column 21"
-    mounted = refused_with(itertools.repeat(refusal(400, "InvalidRequest", message)), wait=1)
+    mounted = refused_with(itertools.repeat(refusal(400, "InvalidRequest", message)))
     with pytest.raises(OSError) as failed:
         (mounted.folder / "a").read_text()
     assert failed.value.errno == errno.EIO

@@ -17,6 +17,8 @@ pub(crate) enum Failure {
         "a shard cannot be read, because a member was erased from it; mount again to read the other members"
     )]
     Rewritten,
+    #[error("a read has failed, because the mount ends")]
+    Ended,
     /// The only one that is worth another attempt.
     #[error("waiting for the cluster: {0}")]
     Unavailable(Arc<str>),

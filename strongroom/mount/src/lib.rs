@@ -37,8 +37,9 @@ use cache::Cache;
 use cli::client::location::Location;
 use content::Content;
 use host::process_end::{Exit, at_once};
+use kernel::mount_point::MountPoint;
 use kernel::signals::StopSignals;
-use kernel::{Mount, MountOptions, janitor, mount_point};
+use kernel::{Mount, MountOptions, Patience, janitor, mount_point};
 use lease::LeaseTerms;
 use names::Names;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
@@ -104,7 +105,7 @@ pub fn run(options: Options) -> Result<()> {
 async fn serve(options: Options) -> Result<()> {
     let location = options.version.into_folder();
     let version = Arc::new(Version::pin(S3Endpoint::of_user()?, &location).await?);
-    let mount_point = mount_point::prepare(&options.folder)?;
+    let mount_point = MountPoint::prepare(&options.folder)?;
     let cache = options.cache.zip(options.cache_size);
     let cache = cache.map(|(folder, size)| Cache::create(&folder, size));
     let terms = LeaseTerms::closing_within(Duration::from_secs(options.close_within));
@@ -119,10 +120,13 @@ async fn serve(options: Options) -> Result<()> {
     let mut signals = StopSignals::new()?;
     let mount_options = MountOptions {
         allow_other: options.allow_other,
-        patience: Duration::from_secs(options.wait.into()),
+        patience: Patience {
+            time: Duration::from_secs(options.wait.into()),
+            version: Arc::clone(&version),
+        },
         terms,
     };
-    let mut mount = Mount::begin(&mount_point, names, content, mount_options)?;
+    let mut mount = Mount::begin(&mount_point.path, names, content, mount_options)?;
     let (folder, identity) = (options.folder.display(), version.identity());
     let served = async {
         host::stdout::write_line(&format!(
@@ -134,6 +138,7 @@ async fn serve(options: Options) -> Result<()> {
         }
     };
     let ended = served.await.and(mount.end().await);
+    drop(mount_point);
     // The threads of FUSE need the runtime until the end, and a read of the cache may hang.
     if let Err(error) = &ended {
         eprintln!("strongroom: {error:#}");

@@ -48,6 +48,6 @@ def mount(life: Life, bucket: Bucket, number: int, who: str) -> None:
 @step("mounts", 1, lambda life: list(life.mounts))
 def unmount(life: Life, name: str) -> None:
     mounted = life.mounts.pop(name)
-    if (code := mounted.end()) or os.listdir(mounted.mount.folder):
+    if (code := mounted.end()) or mounted.mount.folder.exists():
         detail = f"{mounted} exits with {code}: {mounted.mount.log.read_text()[-400:]}"
         life.report(Promise.ENDS, "a mount ends cleanly", detail)

@@ -20,6 +20,8 @@ mod requests;
 pub(crate) mod signals;
 mod waiting_reads;
 
+pub(crate) use patience::Patience;
+
 use crate::content::Content;
 use crate::lease::LeaseTerms;
 use crate::names::Names;
@@ -32,7 +34,6 @@ use requests::Requests;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::oneshot;
 use types::background::essential;
 
@@ -41,8 +42,7 @@ const MAX_THREADS: usize = 8;
 
 pub(crate) struct MountOptions {
     pub(crate) allow_other: bool,
-    /// How long a request waits for the cluster.
-    pub(crate) patience: Duration,
+    pub(crate) patience: Patience,
     pub(crate) terms: LeaseTerms,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Mount {
 }
 
 impl Mount {
-    /// `folder` is [prepared](mount_point::prepare).
+    /// `folder` is [prepared](mount_point::MountPoint::prepare).
     pub(crate) fn begin(
         folder: &Path,
         names: Arc<Names>,

@@ -29,29 +29,52 @@ pub(crate) fn require_fuse() -> Result<()> {
     }
 }
 
-/// Makes sure that the folder exists and is empty. Returns its full path.
-pub(crate) fn prepare(folder: &Path) -> Result<PathBuf> {
-    let shown = folder.display();
-    unmount_if_dead(folder)?;
-    ensure!(
-        !folder.is_file(),
-        "{shown} is a file; name an empty or a new folder"
-    );
-    fs::create_dir_all(folder).with_context(|| format!("making the folder {shown}"))?;
-    let full = folder.canonicalize()?;
-    let mut entries = fs::read_dir(&full).with_context(|| format!("opening {shown}"))?;
-    if entries.next().is_some() {
-        let device = |path: &Path| fs::metadata(path).map(|it| it.dev()).ok();
-        let why = match device(&full) == device(&full.join("..")) {
-            true => "is not empty, and a mount would hide its files",
-            false => "has a mount already",
-        };
-        bail!("{shown} {why}; name an empty or a new folder");
+/// An empty folder. One that was made for the mount is removed with this: to a reader, it would be a data set without files.
+pub(crate) struct MountPoint {
+    /// The full one.
+    pub(crate) path: PathBuf,
+    was_made: bool,
+}
+
+impl MountPoint {
+    pub(crate) fn prepare(folder: &Path) -> Result<Self> {
+        let shown = folder.display();
+        unmount_if_dead(folder)?;
+        ensure!(
+            !folder.is_file(),
+            "{shown} is a file; name an empty or a new folder"
+        );
+        let was_made = !folder.exists();
+        fs::create_dir_all(folder).with_context(|| format!("making the folder {shown}"))?;
+        let full = folder.canonicalize()?;
+        let mut entries = fs::read_dir(&full).with_context(|| format!("opening {shown}"))?;
+        if entries.next().is_some() {
+            let device = |path: &Path| fs::metadata(path).map(|it| it.dev()).ok();
+            let why = match device(&full) == device(&full.join("..")) {
+                true => "is not empty, and a mount would hide its files",
+                false => "has a mount already",
+            };
+            bail!("{shown} {why}; name an empty or a new folder");
+        }
+        if std::env::current_dir().is_ok_and(|it| it == full) {
+            eprintln!(
+                "strongroom: a shell that is in {shown} sees the files only after `cd \"$PWD\"`"
+            );
+        }
+        Ok(Self {
+            path: full,
+            was_made,
+        })
     }
-    if std::env::current_dir().is_ok_and(|it| it == full) {
-        eprintln!("strongroom: a shell that is in {shown} sees the files only after `cd \"$PWD\"`");
+}
+
+impl Drop for MountPoint {
+    fn drop(&mut self) {
+        if self.was_made {
+            // The kernel refuses that if it has files, or another mount.
+            drop(fs::remove_dir(&self.path));
+        }
     }
-    Ok(full)
 }
 
 /// Which file system is at the folder. For one of FUSE, this is the number of its connection. The mount is not asked.

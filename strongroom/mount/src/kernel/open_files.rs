@@ -152,7 +152,7 @@ impl OpenFiles {
             {
                 let mut files = self.files.lock();
                 if self.is_ending() {
-                    return Err(Failure::Refused("the mount has ended".into()));
+                    return Err(Failure::Ended);
                 }
                 if self.content.is_leased(file.inode) {
                     then(&mut files);

@@ -2,8 +2,10 @@
 
 use super::signals::SignalSets;
 use crate::notices::notice;
+use crate::version::Version;
 use fuser::Errno;
 use rustix::process::Signal;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -28,39 +30,48 @@ impl From<GiveUp> for Errno {
     }
 }
 
-/// Does the work for a request of this thread, unless that should wait no longer.
-pub(super) async fn within<T>(
-    patience: Duration,
-    thread: u32,
-    is_cancelled: impl Fn() -> bool,
-    work: impl Future<Output = T>,
-) -> Result<T, GiveUp> {
-    tokio::select! {
-        biased;
-        done = work => Ok(done),
-        reason = run_out(patience, thread, is_cancelled) => Err(reason),
-    }
+/// How long a request waits for the cluster. The time at a ceiling does not count.
+#[derive(Clone)]
+pub(crate) struct Patience {
+    pub(crate) time: Duration,
+    pub(crate) version: Arc<Version>,
 }
 
-async fn run_out(patience: Duration, thread: u32, is_cancelled: impl Fn() -> bool) -> GiveUp {
-    let began = Instant::now();
-    let mut looked_for_signal = began;
-    loop {
-        sleep(TICK).await;
-        if is_cancelled() {
-            return GiveUp::Cancelled;
+impl Patience {
+    /// Does the work for a request of this thread, unless that should wait no longer.
+    pub(super) async fn within<T>(
+        &self,
+        thread: u32,
+        is_cancelled: impl Fn() -> bool,
+        work: impl Future<Output = T>,
+    ) -> Result<T, GiveUp> {
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            reason = self.run_out(thread, is_cancelled) => Err(reason),
         }
-        if began.elapsed() >= patience {
-            notice(
-                "a read has failed, because the cluster has not answered in time; --wait sets how long reads wait",
-            );
-            return GiveUp::Timeout;
-        }
-        if looked_for_signal.elapsed() >= SIGNAL_TICK {
-            if is_being_stopped(thread) {
-                return GiveUp::Interrupted;
+    }
+
+    async fn run_out(&self, thread: u32, is_cancelled: impl Fn() -> bool) -> GiveUp {
+        let began = Instant::now();
+        let mut looked_for_signal = began;
+        loop {
+            sleep(TICK).await;
+            if is_cancelled() {
+                return GiveUp::Cancelled;
             }
-            looked_for_signal = Instant::now();
+            if began.max(self.version.paused_until()).elapsed() >= self.time {
+                notice(
+                    "a read has failed, because the cluster has not answered in time; --wait sets how long reads wait",
+                );
+                return GiveUp::Timeout;
+            }
+            if looked_for_signal.elapsed() >= SIGNAL_TICK {
+                if is_being_stopped(thread) {
+                    return GiveUp::Interrupted;
+                }
+                looked_for_signal = Instant::now();
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 //! else becomes a task, so no request waits behind another.
 
 use super::open_files::OpenFiles;
-use super::patience::{self, GiveUp};
+use super::patience::{GiveUp, Patience};
 use crate::failure::Failure;
 use crate::ids::Inode;
 use crate::names::{Names, Node, Tree};
@@ -41,13 +41,13 @@ pub(super) struct Requests {
 struct Server {
     names: Arc<Names>,
     files: Arc<OpenFiles>,
-    patience: Duration,
+    patience: Patience,
     /// What all files and folders have in common.
     common: FileAttr,
 }
 
 impl Requests {
-    pub(super) fn new(names: Arc<Names>, files: Arc<OpenFiles>, patience: Duration) -> Self {
+    pub(super) fn new(names: Arc<Names>, files: Arc<OpenFiles>, patience: Patience) -> Self {
         let now = SystemTime::now();
         let common = FileAttr {
             ino: INodeNo(0),
@@ -228,13 +228,12 @@ impl Filesystem for Requests {
                 let pieces = server.files.content.read(&read.file, range.clone()).await?;
                 read.admit().await.map(|()| pieces)
             };
-            let patience = if read.is_repeated {
-                BRIEFLY
-            } else {
-                server.patience
-            };
+            let mut patience = server.patience.clone();
+            if read.is_repeated {
+                patience.time = BRIEFLY;
+            }
             let is_cancelled = || read.is_in_the_way() || server.files.is_ending();
-            let pieces = patience::within(patience, thread, is_cancelled, bytes).await;
+            let pieces = patience.within(thread, is_cancelled, bytes).await;
             if matches!(pieces, Err(GiveUp::Timeout)) && !read.is_repeated {
                 read.note_timeout();
             }
@@ -272,7 +271,11 @@ impl Server {
         thread: u32,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Errno> {
-        errno_of(patience::within(self.patience, thread, || self.files.is_ending(), work).await)
+        errno_of(
+            self.patience
+                .within(thread, || self.files.is_ending(), work)
+                .await,
+        )
     }
 
     /// The entries are `.`, `..` and the children. Each comes with the offset of the next one.
@@ -336,7 +339,7 @@ fn errno_of<T>(waited: Result<Result<T, Failure>, GiveUp>) -> Result<T, Errno> {
         match failure {
             Failure::Refused(_) => Errno::EACCES,
             Failure::Erased | Failure::Rewritten => Errno::ESTALE,
-            Failure::Unavailable(_) => Errno::EIO,
+            Failure::Unavailable(_) | Failure::Ended => Errno::EIO,
         }
     })
 }

@@ -1,7 +1,8 @@
-//! The data set version in the cluster. Each request is sent once; callers repeat it.
+//! The data set version in the cluster. Callers repeat a request that has failed.
 //!
 //! A name can be used again, so each line of a batch names the version's identity, and each listing must state it.
-//! If a gateway asks for a pause, all requests keep it: they count against the same ceiling.
+//!
+//! A refusal at a ceiling is no failure. All requests keep the pause that it asks for, and the request is then sent again.
 
 mod entries;
 
@@ -98,7 +99,7 @@ impl Version {
         token: Option<&str>,
     ) -> Result<(Listing, Moment), Failure> {
         let (answer, sent) = self
-            .send(list(&self.endpoint, &self.bucket, prefix, limit, token))
+            .send(|| list(&self.endpoint, &self.bucket, prefix, limit, token))
             .await?;
         if identity_of(&answer) != Some(&self.identity) {
             return Err(Failure::Refused(GONE.into()));
@@ -130,30 +131,39 @@ impl Version {
             lines.push(b'\n');
         }
         let query = [("batch", ""), ("missing", "mark")];
-        let (method, body) = (Method::POST, (lines.into(), TIMEOUT));
-        let opening = self.endpoint.open(&method, &self.bucket, &query, &[], body);
-        let (response, sent) = self.send(unless_silent(opening)).await?;
+        let (method, lines) = (Method::POST, Bytes::from(lines));
+        let request = || {
+            let body = (lines.clone().into(), TIMEOUT);
+            unless_silent(self.endpoint.open(&method, &self.bucket, &query, &[], body))
+        };
+        let (response, sent) = self.send(request).await?;
         Ok((Entries::new(response), sent))
     }
 
+    /// The end of the last pause, or the time of the mount's start.
+    pub(crate) fn paused_until(&self) -> Instant {
+        *self.paused_until.lock()
+    }
+
     /// Returns the answer, and when the request was sent.
-    async fn send<T>(
+    async fn send<T, F: Future<Output = Result<T>>>(
         &self,
-        request: impl Future<Output = Result<T>>,
+        request: impl Fn() -> F,
     ) -> Result<(T, Moment), Failure> {
-        let pause_end = || Some(*self.paused_until.lock()).filter(|it| Instant::now() < *it);
-        while let Some(until) = pause_end() {
-            sleep_until(until).await;
-        }
-        let sent = Moment::now();
-        let answer = request.await.map_err(|error| {
-            if let Some(pause) = requested_wait(&error) {
-                let mut until = self.paused_until.lock();
-                *until = (Instant::now() + pause.min(MAX_PAUSE)).max(*until);
+        loop {
+            while Instant::now() < self.paused_until() {
+                sleep_until(self.paused_until()).await;
             }
-            failure(&error)
-        });
-        Ok((answer?, sent))
+            let sent = Moment::now();
+            let error = match request().await {
+                Ok(answer) => return Ok((answer, sent)),
+                Err(error) => error,
+            };
+            let pause = requested_wait(&error).ok_or_else(|| failure(&error))?;
+            notice(format!("reads are slowed down: {error}"));
+            let mut until = self.paused_until.lock();
+            *until = (Instant::now() + pause.min(MAX_PAUSE)).max(*until);
+        }
     }
 }
 
