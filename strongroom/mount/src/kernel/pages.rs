@@ -12,10 +12,10 @@ use crate::ids::{File, Inode};
 use fuser::{INodeNo, Notifier};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use std::io;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
+use std::{fs, io};
 use tokio::sync::RwLock;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
@@ -28,6 +28,14 @@ const MIN_PIECE_BYTES: u64 = 1 << 20;
 const MAX_PIECE_BYTES: u64 = 64 << 20;
 /// If a gap takes longer, a new read has locked one of its pages.
 const STUCK: Duration = Duration::from_millis(100);
+
+/// The kernel holds back further read-ahead, whose pages are locked all the same. Its limit for an ordinary user depends on the
+/// host's memory, and is about 330 for each GB.
+pub(super) static MAX_READS_AHEAD: LazyLock<u16> = LazyLock::new(|| {
+    let limit = fs::read_to_string("/sys/module/fuse/parameters/max_user_bgreq");
+    let limit = limit.ok().and_then(|it| it.trim().parse().ok());
+    limit.unwrap_or(256).clamp(1, 4096)
+});
 
 #[derive(Default)]
 pub(super) struct Pages {
@@ -117,7 +125,7 @@ impl Pages {
             // Thousands of calls may be stuck, and one of them is enough.
             let mut cleared = self.jam_cleared.lock();
             if cleared.is_none_or(|at| at.elapsed() >= STUCK) {
-                self.waiting.lock().clear_jam();
+                self.waiting.lock().clear_jam((*MAX_READS_AHEAD).into());
                 *cleared = Some(Instant::now());
             }
         }

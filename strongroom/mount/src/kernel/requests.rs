@@ -2,6 +2,7 @@
 //! else becomes a task, so no request waits behind another.
 
 use super::open_files::OpenFiles;
+use super::pages::MAX_READS_AHEAD;
 use super::patience::{GiveUp, Patience};
 use crate::failure::Failure;
 use crate::ids::Inode;
@@ -23,8 +24,6 @@ use types::background::{essential, run_essential};
 
 /// How long the kernel keeps names and sizes. They never change.
 const KEPT: Duration = Duration::from_secs(365 * 24 * 3600);
-/// The kernel holds back further read-ahead, and the mount could not drop pages around reads that it does not see.
-const MAX_BACKGROUND_READS: u16 = 4096;
 /// Sets the longest read, too.
 const MAX_REQUEST_BYTES: u32 = 1 << 20;
 /// The C library and Python size their buffers by it.
@@ -98,7 +97,7 @@ impl Filesystem for Requests {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         let wanted = InitFlags::FUSE_DO_READDIRPLUS | InitFlags::FUSE_PARALLEL_DIROPS;
         let is_set = config.add_capabilities(wanted).is_ok()
-            && config.set_max_background(MAX_BACKGROUND_READS).is_ok()
+            && config.set_max_background(*MAX_READS_AHEAD).is_ok()
             && config.set_max_write(MAX_REQUEST_BYTES).is_ok();
         match is_set {
             true => Ok(()),

@@ -7,10 +7,6 @@ use crate::ids::Inode;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// With so many, the kernel may hold back further reads, whose pages are locked all the same. Its limit for an ordinary
-/// user depends on the host's memory, and is higher than this from 4 GB on.
-const JAMMED_READS: usize = 1024;
-
 /// Ordered by file and position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ReadId {
@@ -77,9 +73,9 @@ impl WaitingReads {
         self.fail_cheapest(self.overlapping(file, range).map(|(id, _)| id).collect());
     }
 
-    /// Makes room for reads that the kernel may be holding back.
-    pub(super) fn clear_jam(&mut self) {
-        if self.reads.len() >= JAMMED_READS {
+    /// Makes room for reads that the kernel may be holding back, as it does when `limit` are waiting.
+    pub(super) fn clear_jam(&mut self, limit: usize) {
+        if self.reads.len() >= limit {
             self.fail_cheapest(self.reads.keys().copied().collect());
         }
     }
@@ -132,7 +128,7 @@ mod tests {
         let (mut reads, file) = (WaitingReads::default(), Inode(2));
         let ids = [0..25, 31..35, 90..100].map(|it| reads.add(file, &it, 10));
         let marks = |reads: &WaitingReads| ids.map(|it| reads.is_in_the_way(it));
-        reads.clear_jam();
+        reads.clear_jam(4);
         assert_eq!(marks(&reads), [false, false, false]);
         reads.clear_range(file, &(0..50));
         assert_eq!(marks(&reads), [true, false, false]);
@@ -140,8 +136,8 @@ mod tests {
         reads.clear_range(file, &(0..50));
         assert_eq!(marks(&reads), [false, true, false]);
 
-        let jam = [(); JAMMED_READS].map(|()| reads.add(Inode(3), &(0..20), 10));
-        reads.clear_jam();
+        let jam = [(); 2].map(|()| reads.add(Inode(3), &(0..20), 10));
+        reads.clear_jam(4);
         assert!(jam.iter().all(|it| reads.is_in_the_way(*it)) && !reads.is_in_the_way(ids[2]));
     }
 }
