@@ -56,15 +56,15 @@ def refused_with(mount, gateway):
     def start(refusals):
         gateway.refusals, url = iter(refusals), f"http://127.0.0.1:{gateway.server_port}"
         before = ["env", f"AWS_ENDPOINT_URL={url}", f"STRONGROOM_ENDPOINTS={url}"]
-        return mount("s3://mock--v1", "--wait", "1", before=before)
+        return mount("s3://mock--v1", "--wait", "3", before=before)
 
     return start
 
 
 def test_a_pause_at_a_ceiling_is_kept_and_fails_no_read(refused_with, gateway):
-    mounted = refused_with([refusal(503, "SlowDown", "Slow down.", {"retry-after": 2})])
+    mounted = refused_with([refusal(503, "SlowDown", "Slow down.", {"retry-after": 4})])
     assert (mounted.folder / "a").read_text() == "text"
-    assert gateway.batches[1] - gateway.batches[0] >= 2
+    assert gateway.batches[1] - gateway.batches[0] >= 4
 
 
 def test_an_old_gateway_is_named(refused_with):

@@ -122,11 +122,11 @@ async fn serve(options: Options) -> Result<()> {
         allow_other: options.allow_other,
         patience: Patience {
             time: Duration::from_secs(options.wait.into()),
-            version: Arc::clone(&version),
+            ceiling: Arc::clone(&version.ceiling),
         },
         terms,
     };
-    let mut mount = Mount::begin(&mount_point.path, names, content, mount_options)?;
+    let mut mount = Mount::begin(mount_point, names, content, mount_options)?;
     let (folder, identity) = (options.folder.display(), version.identity());
     let served = async {
         host::stdout::write_line(&format!(
@@ -138,7 +138,6 @@ async fn serve(options: Options) -> Result<()> {
         }
     };
     let ended = served.await.and(mount.end().await);
-    drop(mount_point);
     // The threads of FUSE need the runtime until the end, and a read of the cache may hang.
     if let Err(error) = &ended {
         eprintln!("strongroom: {error:#}");

@@ -29,7 +29,7 @@ const MAX_OWN_REQUESTS: usize = 32;
 pub(super) struct Fetcher {
     pub(super) state: Mutex<State>,
     pub(super) cache: Option<Cache>,
-    version: Arc<Version>,
+    pub(super) version: Arc<Version>,
     /// It holds only what readers wait for, so the kernel bounds it.
     gathering: mpsc::UnboundedSender<Item>,
     own_requests: Semaphore,

@@ -108,9 +108,11 @@ impl Content {
     /// Asks for those leases of open files that end soon.
     pub(crate) fn renew(&self, files: &[Arc<File>]) {
         let (mut state, mut order) = (self.fetcher.state.lock(), Order::default());
-        let now = Moment::now();
+        let (now, is_pausing) = (Moment::now(), self.fetcher.version.ceiling.is_pausing());
         for file in files {
-            if state.leases.begin_renewal(file.inode, now) {
+            // At a ceiling, an earlier question is not lost, and waits for its turn.
+            let is_waiting = is_pausing && state.asked.contains_key(&file.inode);
+            if !is_waiting && state.leases.begin_renewal(file.inode, now) {
                 order.ask_for_lease(&mut state, file);
             }
         }

@@ -28,11 +28,11 @@ use crate::names::Names;
 use anyhow::{Context, Result, anyhow};
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use janitor::Janitor;
-use mount_point::device_at;
+use mount_point::{MountPoint, device_at};
 use open_files::OpenFiles;
 use requests::Requests;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use types::background::essential;
@@ -50,19 +50,19 @@ pub(crate) struct Mount {
     files: Arc<OpenFiles>,
     unmounter: SessionUnmounter,
     ended: oneshot::Receiver<io::Result<()>>,
-    folder: PathBuf,
+    mount_point: MountPoint,
     device: u64,
     _janitor: Janitor,
 }
 
 impl Mount {
-    /// `folder` is [prepared](mount_point::MountPoint::prepare).
     pub(crate) fn begin(
-        folder: &Path,
+        mount_point: MountPoint,
         names: Arc<Names>,
         content: Arc<Content>,
         options: MountOptions,
     ) -> Result<Self> {
+        let folder = &mount_point.path;
         let mut janitor = Janitor::start(folder)?;
         let files = OpenFiles::new(content);
         let requests = Requests::new(names, Arc::clone(&files), options.patience);
@@ -83,7 +83,7 @@ impl Mount {
             files,
             unmounter,
             ended,
-            folder: folder.to_owned(),
+            mount_point,
             device,
             _janitor: janitor,
         })
@@ -97,8 +97,9 @@ impl Mount {
     /// Unmounts, also while files are open. Their reads fail from now on.
     pub(crate) async fn end(mut self) -> Result<()> {
         self.files.close_all().await;
-        // After a lazy unmount, the folder may have another mount.
-        if device_at(&self.folder).is_ok_and(|it| it != self.device) {
+        // Somebody else has unmounted, so the folder may have another mount.
+        if device_at(&self.mount_point.path).is_ok_and(|it| it != self.device) {
+            self.mount_point.keep();
             return Ok(());
         }
         self.unmounter.unmount().context("unmounting the folder")

@@ -32,7 +32,7 @@ pub(crate) fn require_fuse() -> Result<()> {
 /// An empty folder. One that was made for the mount is removed with this: to a reader, it would be a data set without files.
 pub(crate) struct MountPoint {
     /// The full one.
-    pub(crate) path: PathBuf,
+    pub(super) path: PathBuf,
     was_made: bool,
 }
 
@@ -66,12 +66,15 @@ impl MountPoint {
             was_made,
         })
     }
+
+    pub(super) fn keep(&mut self) {
+        self.was_made = false;
+    }
 }
 
 impl Drop for MountPoint {
     fn drop(&mut self) {
         if self.was_made {
-            // The kernel refuses that if it has files, or another mount.
             drop(fs::remove_dir(&self.path));
         }
     }

@@ -2,7 +2,7 @@
 
 use super::signals::SignalSets;
 use crate::notices::notice;
-use crate::version::Version;
+use crate::version::Ceiling;
 use fuser::Errno;
 use rustix::process::Signal;
 use std::sync::Arc;
@@ -30,11 +30,11 @@ impl From<GiveUp> for Errno {
     }
 }
 
-/// How long a request waits for the cluster. The time at a ceiling does not count.
+/// How long a request waits for the cluster. Pauses at a ceiling do not count.
 #[derive(Clone)]
 pub(crate) struct Patience {
     pub(crate) time: Duration,
-    pub(crate) version: Arc<Version>,
+    pub(crate) ceiling: Arc<Ceiling>,
 }
 
 impl Patience {
@@ -53,14 +53,17 @@ impl Patience {
     }
 
     async fn run_out(&self, thread: u32, is_cancelled: impl Fn() -> bool) -> GiveUp {
-        let began = Instant::now();
-        let mut looked_for_signal = began;
+        let (mut waited, mut looked_for_signal) = (Duration::ZERO, Instant::now());
         loop {
+            let began = Instant::now();
             sleep(TICK).await;
+            if !self.ceiling.is_pausing() {
+                waited += began.elapsed();
+            }
             if is_cancelled() {
                 return GiveUp::Cancelled;
             }
-            if began.max(self.version.paused_until()).elapsed() >= self.time {
+            if waited >= self.time {
                 notice(
                     "a read has failed, because the cluster has not answered in time; --wait sets how long reads wait",
                 );

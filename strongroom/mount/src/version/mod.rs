@@ -1,11 +1,11 @@
 //! The data set version in the cluster. Callers repeat a request that has failed.
 //!
 //! A name can be used again, so each line of a batch names the version's identity, and each listing must state it.
-//!
-//! A refusal at a ceiling is no failure. All requests keep the pause that it asks for, and the request is then sent again.
 
+mod ceiling;
 mod entries;
 
+pub(crate) use ceiling::Ceiling;
 pub(crate) use entries::Entries;
 
 use crate::failure::Failure;
@@ -15,23 +15,21 @@ use crate::notices::notice;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use cli::client::location::Location;
-use cli::client::s3_client::{refusal, requested_wait};
-use parking_lot::Mutex;
+use cli::client::s3_client::refusal;
 use reqwest::Method;
 use s3_endpoint::{
     CredentialError, Listing, S3Answer, S3Endpoint, S3Response, TIMEOUT, is_bad_certificate,
 };
 use serde::Serialize;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::timeout;
 
 const IDENTITY: &str = "x-strongroom-dataset-identity";
 const GONE: &str = "the data set version was removed, or your label does not cover it any more";
 /// A request is given up when nothing arrives for so long. A busy gateway lets a batch wait for up to 50 s.
 const SILENCE: Duration = Duration::from_secs(55);
-/// The longest that a gateway asks for.
-const MAX_PAUSE: Duration = Duration::from_secs(60);
 /// How the gateways of 0.3.0 refuse a line.
 const UNKNOWN_FIELD: &str = "unknown field `identity`";
 
@@ -39,7 +37,7 @@ pub(crate) struct Version {
     endpoint: S3Endpoint,
     bucket: String,
     identity: String,
-    paused_until: Mutex<Instant>,
+    pub(crate) ceiling: Arc<Ceiling>,
 }
 
 /// An item of a batch.
@@ -57,7 +55,11 @@ impl Version {
     /// Finds the version, and fixes its identity.
     pub(crate) async fn pin(endpoint: S3Endpoint, location: &Location) -> Result<Self> {
         let Location { bucket, prefix } = location;
-        let answer = match list(&endpoint, bucket, prefix, 1, None).await {
+        let ceiling = Arc::new(Ceiling::default());
+        let (answer, _) = match ceiling
+            .send(|| list(&endpoint, bucket, prefix, 1, None))
+            .await
+        {
             Err(error) if refusal(&error).is_some_and(|it| it.code == "NoSuchBucket") => bail!(
                 "there is no {bucket}, or your label does not cover it; `strongroom dataset ls s3://{}` lists the versions",
                 bucket.rsplit_once("--v").map_or(&**bucket, |(of, _)| of)
@@ -83,7 +85,7 @@ impl Version {
             identity: identity.to_owned(),
             bucket: bucket.clone(),
             endpoint,
-            paused_until: Mutex::new(Instant::now()),
+            ceiling,
         })
     }
 
@@ -98,9 +100,9 @@ impl Version {
         limit: u32,
         token: Option<&str>,
     ) -> Result<(Listing, Moment), Failure> {
-        let (answer, sent) = self
-            .send(|| list(&self.endpoint, &self.bucket, prefix, limit, token))
-            .await?;
+        let request = || list(&self.endpoint, &self.bucket, prefix, limit, token);
+        let answer = self.ceiling.send(request).await;
+        let (answer, sent) = answer.map_err(|error| failure(&error))?;
         if identity_of(&answer) != Some(&self.identity) {
             return Err(Failure::Refused(GONE.into()));
         }
@@ -136,34 +138,9 @@ impl Version {
             let body = (lines.clone().into(), TIMEOUT);
             unless_silent(self.endpoint.open(&method, &self.bucket, &query, &[], body))
         };
-        let (response, sent) = self.send(request).await?;
+        let response = self.ceiling.send(request).await;
+        let (response, sent) = response.map_err(|error| failure(&error))?;
         Ok((Entries::new(response), sent))
-    }
-
-    /// The end of the last pause, or the time of the mount's start.
-    pub(crate) fn paused_until(&self) -> Instant {
-        *self.paused_until.lock()
-    }
-
-    /// Returns the answer, and when the request was sent.
-    async fn send<T, F: Future<Output = Result<T>>>(
-        &self,
-        request: impl Fn() -> F,
-    ) -> Result<(T, Moment), Failure> {
-        loop {
-            while Instant::now() < self.paused_until() {
-                sleep_until(self.paused_until()).await;
-            }
-            let sent = Moment::now();
-            let error = match request().await {
-                Ok(answer) => return Ok((answer, sent)),
-                Err(error) => error,
-            };
-            let pause = requested_wait(&error).ok_or_else(|| failure(&error))?;
-            notice(format!("reads are slowed down: {error}"));
-            let mut until = self.paused_until.lock();
-            *until = (Instant::now() + pause.min(MAX_PAUSE)).max(*until);
-        }
     }
 }
 
