@@ -7,7 +7,6 @@ use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::mpsc;
@@ -33,7 +32,7 @@ pub(crate) fn require_fuse() -> Result<()> {
 pub(crate) struct MountPoint {
     /// The full one.
     pub(super) path: PathBuf,
-    was_made: bool,
+    is_temporary: bool,
 }
 
 impl MountPoint {
@@ -44,13 +43,12 @@ impl MountPoint {
             !folder.is_file(),
             "{shown} is a file; name an empty or a new folder"
         );
-        let was_made = !folder.exists();
+        let is_temporary = !folder.exists();
         fs::create_dir_all(folder).with_context(|| format!("making the folder {shown}"))?;
         let full = folder.canonicalize()?;
         let mut entries = fs::read_dir(&full).with_context(|| format!("opening {shown}"))?;
         if entries.next().is_some() {
-            let device = |path: &Path| fs::metadata(path).map(|it| it.dev()).ok();
-            let why = match device(&full) == device(&full.join("..")) {
+            let why = match device_at(&full).ok() == device_at(&full.join("..")).ok() {
                 true => "is not empty, and a mount would hide its files",
                 false => "has a mount already",
             };
@@ -63,18 +61,18 @@ impl MountPoint {
         }
         Ok(Self {
             path: full,
-            was_made,
+            is_temporary,
         })
     }
 
     pub(super) fn keep(&mut self) {
-        self.was_made = false;
+        self.is_temporary = false;
     }
 }
 
 impl Drop for MountPoint {
     fn drop(&mut self) {
-        if self.was_made {
+        if self.is_temporary {
             drop(fs::remove_dir(&self.path));
         }
     }
