@@ -1,6 +1,6 @@
 //! Which items travel in one request, and when it leaves.
 //!
-//! A request costs the cluster about as much as ten small items. So what readers wait for is *gathered*: while one batch
+//! A request costs the cluster more than a small item in it. So what readers wait for is *gathered*: while one batch
 //! is under way, the next one fills. When the answer begins, its readers are about to want their next files, and the next
 //! batch waits briefly for them, too. A lone reader never waits.
 

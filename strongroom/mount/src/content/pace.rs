@@ -1,6 +1,6 @@
 //! How fast blocks or leases arrive, and so how far ahead it is worth reading. This module does no I/O.
 //!
-//! On a slow link or at a ceiling, read-ahead takes its turns from what readers wait for. So all of it together is no more than
+//! On a slow link or at a ceiling, read-ahead takes its turns from what readers wait for. So it shrinks to about what
 //! arrives in a few seconds.
 
 use crate::lease::Moment;

@@ -1,7 +1,7 @@
 //! The reads that hold pages of the kernel locked, by their place. This module does no I/O.
 //!
-//! Some must fail, so that pages can be dropped. One of several pages is read-ahead: if it fails, the kernel reads the page
-//! that a program needs again, alone. If a read of one page fails, a program may get the error. So those come last.
+//! Some must fail, so that pages can be dropped. A read of several pages is read-ahead. If it fails, the kernel asks
+//! again for the one page that a program needs. If a read of one page fails, a program may get the error. So those come last.
 
 use crate::ids::Inode;
 use std::collections::BTreeMap;
