@@ -3,6 +3,7 @@
 use crate::identity::{Identity, Role, is_unreserved_name};
 use crate::tls::Credentials;
 use crate::token::JoinToken;
+use messages::admin::ServerRole;
 use rcgen::string::Ia5String;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, CertifiedIssuer, DnType,
@@ -16,7 +17,6 @@ use rustls::pki_types::{
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use types::wire::admin::ServerRole;
 use types::{ClusterId, NodeId};
 use x509_parser::prelude::{FromDer, X509Certificate};
 use zeroize::Zeroizing;

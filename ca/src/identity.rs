@@ -11,10 +11,10 @@
 //!
 //! The DNS name is never resolved. TLS compares it, so that a caller notices if an address leads to another server.
 
+use messages::admin::ServerRole;
 use rustls::pki_types::{CertificateDer, ServerName};
 use std::fmt;
 use std::sync::Arc;
-use types::wire::admin::ServerRole;
 use types::{ClusterId, Label, NodeId};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};

@@ -1,12 +1,12 @@
 //! The content of a peer's certificate.
 
 use crate::identity::{Identity, IdentityError, is_unreserved_name};
+use messages::certificates::KeyDigest;
+use messages::metadata::WallTime;
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 use std::net::IpAddr;
 use std::time::Duration;
-use types::wire::certificates::KeyDigest;
-use types::wire::metadata::WallTime;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::time::ASN1Time;

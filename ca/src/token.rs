@@ -14,12 +14,12 @@ use crate::identity::{Identity, Role};
 use crate::tls::Credentials;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use messages::admin::ServerRole;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use types::codec;
-use types::wire::admin::ServerRole;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 const PREFIX: &str = "strongroom-join-1.";

@@ -10,13 +10,13 @@
 
 use crate::identity::{Identity, Role};
 use crate::peer_certificate::PeerCertificate;
+use messages::calls::VersionedAllowlist;
+use messages::certificates::{AllowedHolder, CertificateAllowlist, CertificateRole, KeyDigest};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::CertificateDer;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use tokio::sync::watch;
-use types::wire::calls::VersionedAllowlist;
-use types::wire::certificates::{AllowedHolder, CertificateAllowlist, CertificateRole, KeyDigest};
 use types::{ClusterId, NodeId};
 
 /// How many certificates may wait to be registered. Others wait at their next connection.
@@ -276,7 +276,7 @@ impl AdmissionPolicy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::metadata::WallTime;
+    use messages::metadata::WallTime;
 
     fn of(role: Role, number: Option<u64>, key: u8) -> PeerCertificate {
         PeerCertificate {

@@ -2,7 +2,7 @@
 
 use crate::Client;
 use crate::error::BucketError;
-use types::wire::trail::{BucketReport, BucketReportPage};
+use messages::trail::{BucketReport, BucketReportPage};
 
 impl Client {
     /// A page of the report on a bucket, for its owner.

@@ -4,11 +4,11 @@
 //! tasks so that a slow fetch never delays a renewal. Both end at shutdown, and when the client is dropped.
 
 use crate::context::ClientContext;
+use messages::metadata::MetadataError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use types::wire::metadata::MetadataError;
 
 /// Stocks are checked at least this often.
 const RESTOCK_INTERVAL: Duration = Duration::from_secs(5);

@@ -2,11 +2,11 @@
 
 use crate::Client;
 use crate::error::{BucketError, GetError, PutError};
-use types::label::Label;
-use types::wire::metadata::{
+use messages::metadata::{
     Bucket, BucketSetting, CreateBucket, DeleteBucket, MetadataError, SetBucketSetting,
     SetBucketTags, SetTags, Tags,
 };
+use types::label::Label;
 use types::{BucketName, ObjectKey, Profile, RequestId, TenantId};
 
 /// A bucket to create.

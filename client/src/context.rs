@@ -18,6 +18,10 @@ use crate::session::lookup_batcher::LookupBatcher;
 use crate::session::named_keys::NamedKeyCache;
 use crate::session::recalled_buckets::BucketMemory;
 use erasure::ErasureCoder;
+use messages::metadata::{
+    Bucket, IssuedBlob, LocatedObject, Lookup, MetadataError, MetadataFuture,
+};
+use messages::{MetadataService, ShardStore};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,10 +30,6 @@ use std::time::Duration;
 use tokio::time::timeout;
 use types::id::{RequestId, VersionId};
 use types::profile::Profile;
-use types::wire::metadata::{
-    Bucket, IssuedBlob, LocatedObject, Lookup, MetadataError, MetadataFuture,
-};
-use types::wire::{MetadataService, ShardStore};
 
 /// This many commands keep the metadata service busy. Further ones wait here, in fair order.
 const COMMAND_TURNS: usize = 256;

@@ -2,7 +2,7 @@
 
 use crate::Client;
 use crate::error::BucketError;
-use types::wire::metadata::{
+use messages::metadata::{
     Bucket, Dataset, DatasetDescription, DatasetIdentity, DatasetStaging, DropDataset, NameDataset,
 };
 use types::{BucketId, ObjectKey};

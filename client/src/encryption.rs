@@ -5,13 +5,13 @@ use crate::error::{GetError, KeyRefusal};
 use crate::read::download::{Download, start_download};
 use crate::{Client, KnownBucket};
 use futures::future::BoxFuture;
+use messages::metadata::{Bucket, LookupRange, ObjectVersion};
 use seal::binding::{BindingKey, is_customer_key};
 use std::sync::Arc;
 use types::ObjectKey;
 use types::encryption::{CLUSTER_KEY, ObjectEncryption};
 use types::id::BucketId;
 use types::secret::OutsideKey;
-use types::wire::metadata::{Bucket, LookupRange, ObjectVersion};
 
 impl Client {
     /// The key to which an object with this encryption is bound, for [`Upload::bound_to`](crate::Upload::bound_to).

@@ -10,8 +10,8 @@
 //! ```
 
 use crate::budget::BudgetExhausted;
+use messages::metadata::{ExceededQuota, MetadataError, ObjectVersion, WallTime};
 use types::size::ByteCount;
-use types::wire::metadata::{ExceededQuota, MetadataError, ObjectVersion, WallTime};
 
 /// What an operation had to wait for in vain. All of these causes pass.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

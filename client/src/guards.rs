@@ -2,10 +2,10 @@
 
 use crate::Client;
 use crate::error::GetError;
-use types::ObjectKey;
-use types::wire::metadata::{
+use messages::metadata::{
     Bucket, LookupRange, MetadataError, ObjectGuards, ObjectVersion, Tags, Versioning,
 };
+use types::ObjectKey;
 
 impl Client {
     /// The tags, the owner and the access control list of a version, or of the current one. `None`: there is no such

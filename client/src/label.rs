@@ -2,8 +2,8 @@
 
 use crate::Client;
 use crate::error::BucketError;
+use messages::metadata::Bucket;
 use types::Label;
-use types::wire::metadata::Bucket;
 
 impl Client {
     /// Gives a bucket a label that covers its present one.

@@ -84,15 +84,15 @@ pub use write::multipart::NewMultipartUpload;
 pub use write::upload::Upload;
 
 use context::ClientContext;
+use messages::metadata::{
+    Bucket, DeleteObject, DigestPage, ListObjects, ListPage, LookupRange, WriteCondition,
+};
+use messages::{MetadataService, ShardStore};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
 use types::background::essential;
 use types::size::ByteCount;
-use types::wire::metadata::{
-    Bucket, DeleteObject, DigestPage, ListObjects, ListPage, LookupRange, WriteCondition,
-};
-use types::wire::{MetadataService, ShardStore};
 use types::{ObjectKey, VersionId};
 use write::upload::UploadTarget;
 

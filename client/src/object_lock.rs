@@ -2,11 +2,11 @@
 
 use crate::error::{BucketError, DeleteError, PutError};
 use crate::{Client, NewBucket};
-use types::ObjectKey;
-use types::wire::metadata::{
+use messages::metadata::{
     Bucket, BucketLock, DeleteObject, DeletedObject, LockChange, ObjectVersion, SetBucketLock,
     SetObjectLock, WriteCondition,
 };
+use types::ObjectKey;
 
 impl Client {
     /// Creates a bucket with an object lock. It keeps versions from the start.

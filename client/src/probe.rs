@@ -12,6 +12,9 @@ use crate::{Client, background};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use messages::checkup::{DiskProbes, PROBE_BYTES, ProbeOutcome, ProbeReport};
+use messages::metadata::MetadataError;
+use messages::shard_store::PutError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +22,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use types::background::essential;
 use types::placement::{Group, GroupState, GroupTable};
-use types::wire::checkup::{DiskProbes, PROBE_BYTES, ProbeOutcome, ProbeReport};
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::PutError;
 use types::{DiskId, Profile};
 
 /// Before the leader is asked again: after a failure, and while it runs an earlier build.

@@ -2,7 +2,7 @@
 
 use crate::Client;
 use crate::error::BucketError;
-use types::wire::metadata::Bucket;
+use messages::metadata::Bucket;
 
 impl Client {
     /// Lets policies and access control lists open a bucket again. Only its owner may ask; the caller checks that.

@@ -8,7 +8,7 @@
 //!
 //! `MetadataRouter` repeats its calls here, because it alone knows whether an attempt reached a server. A client
 //! therefore sends it each call once, and repeats only calls to a service that does not repeat them itself, such as one
-//! in the same process ([`CallRepetition`](types::wire::metadata::CallRepetition)).
+//! in the same process ([`CallRepetition`](messages::metadata::CallRepetition)).
 //!
 //! What always holds: nobody hears that a command was refused if an earlier attempt may have executed it. The service
 //! remembers the answers to a session's requests, so that a repeated one gets the first answer again; but it forgets
@@ -16,15 +16,15 @@
 //! [`CallOutcome::certain`] makes it `Unavailable`. The same goes for `BucketChanged`, which the service may answer
 //! without looking for an earlier answer.
 
+use messages::MetadataService;
+use messages::calls::RetrySafety;
+use messages::metadata::MetadataError;
 use std::future::Future;
 use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use types::wire::MetadataService;
-use types::wire::calls::RetrySafety;
-use types::wire::metadata::MetadataError;
 
 /// Pauses between attempts at a service that does not repeat calls itself.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);

@@ -2,9 +2,9 @@
 
 use crate::Client;
 use crate::error::PutError;
+use messages::metadata::Bucket;
 use std::borrow::Cow;
 use types::StorageClass;
-use types::wire::metadata::Bucket;
 
 impl Client {
     /// The bucket as [`Self::put`] and [`Self::put_part`] need it for an object of a class: with its own profile if that

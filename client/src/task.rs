@@ -1,10 +1,10 @@
 //! A task with an owner: it ends when its owner is dropped.
 
 use crate::fair::share::Share;
+use messages::origin::Origins;
 use std::future::Future;
 use tokio::task::JoinHandle;
 use tracing::Instrument;
-use types::wire::origin::Origins;
 
 /// A running task. Dropping this stops it.
 pub struct OwnedTask<T>(JoinHandle<T>);

@@ -2,19 +2,19 @@
 
 use crate::Client;
 use crate::error::BucketError;
-use types::ObjectKey;
-use types::id::BucketId;
-use types::wire::metadata::{
+use messages::metadata::{
     Arrival, BucketTransfers, ChangePage, Dataset, Export, ExportRecord, ExportSource, Import,
     KeyHistory, LeftOutObject, ListChanges, MirrorChange, MirrorStage, MirrorWork, PendingRewrite,
     ShardVerdict, WallTime, WantedExport,
 };
+use types::ObjectKey;
+use types::id::BucketId;
 
-/// Each is the [call](types::wire::MetadataService) with its name, and has its errors.
+/// Each is the [call](messages::MetadataService) with its name, and has its errors.
 macro_rules! calls {
     ($(fn $name:ident($($argument:ident: $type:ty),*) -> $answer:ty;)*) => {
         impl Client {$(
-            #[doc = concat!("Calls [`", stringify!($name), "`](types::wire::MetadataService::", stringify!($name), ").")]
+            #[doc = concat!("Calls [`", stringify!($name), "`](messages::MetadataService::", stringify!($name), ").")]
             ///
             /// # Errors
             /// When the call is refused, or the metadata service does not answer.

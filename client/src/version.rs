@@ -12,13 +12,13 @@ use crate::context::ClientContext;
 use crate::error::{BucketError, DeleteError, GetError, ListError, PutError};
 use crate::read::download::{Download, ObjectHead};
 use crate::{Client, KnownBucket, StoredObject};
-use types::ObjectKey;
-use types::acl::Acl;
-use types::wire::metadata::{
+use messages::metadata::{
     Bucket, DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, LookupRange,
     MetadataError, ObjectVersion, SetObjectAcl, SetTags, SetVersioning, Tags, VersionPage,
     VersionTags, Versioning, WriteCondition,
 };
+use types::ObjectKey;
+use types::acl::Acl;
 
 impl Client {
     /// Sets whether a bucket keeps versions: `Enabled` or `Suspended`. It never becomes unversioned again.

@@ -1,16 +1,16 @@
 //! A gateway or a storage server tells the leader what it notices in its own work (`docs/design/half-broken.md`).
 
 use crate::{RemoteMetadata, StorageNodes};
+use messages::jobs::JobRecord;
+use messages::metadata::MetadataError;
+use messages::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
+use messages::{MetadataService, UpkeepService};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use types::NodeId;
-use types::wire::jobs::JobRecord;
-use types::wire::metadata::MetadataError;
-use types::wire::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
-use types::wire::{MetadataService, UpkeepService};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// While the leader runs an earlier build.

@@ -17,12 +17,12 @@ use bytes::Bytes;
 use client::{Client, NewBucket};
 use cluster::{ACCESS_KEY, SECRET, World};
 use futures::TryStreamExt;
+use messages::metadata::{Bucket, Tags, WriteCondition};
 use std::error::Error;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::time::Instant;
 use types::size::ByteCount;
-use types::wire::metadata::{Bucket, Tags, WriteCondition};
 use types::{Attributes, Label, TenantId};
 
 /// Objects in each folder.

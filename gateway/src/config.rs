@@ -6,9 +6,9 @@ use crate::http::limits::Limits;
 use crate::http::proxy::config::TrustedProxies;
 use crate::http::tls_endpoint::TlsEndpoint;
 use identity::openid::IdentityProvider;
+use messages::{AccountService, UsageService};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use types::wire::{AccountService, UsageService};
 use types::{NodeId, TenantId};
 
 /// Where a gateway listens, and within which limits it serves.

@@ -40,7 +40,6 @@ mod iso_date;
 mod query;
 mod s3;
 mod server;
-mod text;
 mod xml;
 
 pub use admin::health::{DrainSignal, HealthServer};
@@ -64,12 +63,10 @@ pub use http::limits::Limits;
 pub use http::listener::StartError;
 pub use http::proxy::config::{ProxyMode, ProxyNetwork, ProxySettingError, TrustedProxies};
 pub use http::tls_endpoint::TlsEndpoint;
-pub use identity::direct_client;
 pub use identity::openid::{IdentityProvider, IdentityProviderError};
 pub use policy::{Finding, FindingKind};
 pub use s3::operations::operation_names;
 pub use server::{AdminServer, Gateway, GatewayAddresses};
-pub use text::{TextError, TextReader, decode_text};
 
 /// Whether a log message may be written. Messages of s3s may not: it logs object names at every level, and documents
 /// that it cannot parse. Nor may those of ldap3, which sees passwords. Every process with a gateway must use this as a filter of its log layer. A directive would not

@@ -4,7 +4,7 @@ use crate::error::{IdentityError, SettingsError};
 use crate::ldap::{LdapDirectory, normal_dn};
 use crate::openid::OpenIdProvider;
 use crate::person::Person;
-use types::wire::directories::{
+use messages::directories::{
     Directory, DirectoryCheck, DirectorySecrets, DirectorySource, MappingRule,
 };
 

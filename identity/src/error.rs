@@ -1,8 +1,8 @@
 //! Why a directory cannot be used, or names nobody.
 
+use messages::sign_in::SignInRefusal;
 use std::error::Error;
 use std::time::Duration;
-use types::wire::sign_in::SignInRefusal;
 
 /// How long one question to a directory takes at most, with all replicas. A gateway waits 10 seconds for its call.
 pub const DEADLINE: Duration = Duration::from_secs(8);

@@ -17,7 +17,6 @@
 //! no, or [not known](IdentityError::Unreachable). Nobody is admitted or turned away for good on an incomplete answer.
 
 mod client;
-mod direct_client;
 mod error;
 pub mod ldap;
 pub mod openid;
@@ -25,7 +24,6 @@ mod person;
 mod roles;
 
 pub use client::{DirectoryClient, Source};
-pub use direct_client::direct_client;
 pub use error::{DEADLINE, IdentityError, SettingsError};
 pub use person::Person;
 pub use roles::unusable_roles;

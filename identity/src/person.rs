@@ -1,14 +1,14 @@
 //! Somebody whom a directory knows.
 
+use messages::roles::Claims;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use types::wire::roles::Claims;
 
 /// A person or a job, as a directory has just described it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Person {
     /// What the audit and operators call them. It is the directory's spelling, not what they typed. It is not empty,
-    /// has at most [`MAX_PERSON_BYTES`](types::wire::directories::MAX_PERSON_BYTES), and no control character.
+    /// has at most [`MAX_PERSON_BYTES`](messages::directories::MAX_PERSON_BYTES), and no control character.
     pub name: String,
     /// Differs for a later account with the same name, and in LDAP after a new password. A login ends when it changes.
     pub stamp: String,

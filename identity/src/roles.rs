@@ -1,8 +1,8 @@
 //! Whether the roles of a directory's rules can give anybody a session.
 
+use messages::directories::{Directory, UnusableRoles};
+use messages::roles::Role;
 use policy::{Policy, PolicyKind};
-use types::wire::directories::{Directory, UnusableRoles};
-use types::wire::roles::Role;
 
 /// Judges the roles that a directory's rules name. `roles` has at least those of them that exist.
 pub fn unusable_roles(directory: &Directory, roles: &[Role]) -> UnusableRoles {

@@ -1,9 +1,9 @@
 //! The panic that ended the process before this one. A supervisor restarts a server within seconds, so without this record
 //! an operator would see nothing.
 
+use messages::jobs::{JobRecord, JobState};
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::jobs::{JobRecord, JobState};
 
 const SHOWN_FOR: Duration = Duration::from_secs(3600);
 

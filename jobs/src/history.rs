@@ -6,9 +6,9 @@
 //! ```
 
 use crate::outcome::Outcome;
+use messages::jobs::{JobError, JobRecord, JobState};
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::jobs::{JobError, JobRecord, JobState};
 
 /// Longer than an election, a detour or a restart takes.
 const FAILING_AFTER: Duration = Duration::from_secs(30);

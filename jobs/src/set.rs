@@ -7,6 +7,7 @@ use crate::job::{Job, Leader};
 use crate::runner::{BoundJob, Duty, Handle, Runner, Steps};
 use crate::schedule::Schedule;
 use futures::future::BoxFuture;
+use messages::jobs::JobRecord;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use types::background::essential;
-use types::wire::jobs::JobRecord;
 
 /// Owns the tasks of a server's jobs. They end at [`Self::shutdown`], or when this is dropped.
 #[derive(Default)]

@@ -1,11 +1,11 @@
 //! Jobs that follow a script, in simulated time.
 
 use crate::{Failure, Job, Jobs, Leader, Outcome, Schedule, Turn};
+use messages::jobs::{JobRecord, JobState, MAX_TEXT_BYTES};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
-use types::wire::jobs::{JobRecord, JobState, MAX_TEXT_BYTES};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);

@@ -25,6 +25,7 @@
 pub mod bulk;
 mod calls;
 mod connection;
+mod direct_client;
 pub mod pulse;
 mod service;
 pub mod trace;
@@ -42,6 +43,7 @@ pub use connection::large_reads::LargeReads;
 pub use connection::side_protocols::Relay;
 pub use connection::socket::{Segments, SocketOptions};
 pub use connection::throughput::{MinThroughput, StallGuard, WaitingSince};
+pub use direct_client::direct_client;
 pub use service::{
     CallResponse, ChannelBinding, PROOF_HEADER, Request, Service, collect_body, collect_response,
     make_response, stream_response,

@@ -4,12 +4,12 @@
 //! promptly on a busy machine, too. It is late under a tight processor limit, while the process is stopped or swapped out,
 //! and while its virtual machine does not run. A process that is throttled because it computes much is only busy.
 
+use messages::trouble::{Complaint, Symptom};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use std::io;
 use std::time::{Duration, Instant};
 use types::background::run_essential;
-use types::wire::trouble::{Complaint, Symptom};
 
 /// Well below 100 ms, the usual period of a processor limit. Lateness of less than a beat does not count.
 const BEAT: Duration = Duration::from_millis(25);

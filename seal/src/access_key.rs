@@ -24,8 +24,8 @@ use crate::key_derivation::{self, KeyPurpose};
 use crate::provider::{OpenError, Provider};
 use crate::{SUITE, SUITE_ITEM_KEYS};
 use bytes::Bytes;
+use messages::accounts::AccessKeySecret;
 use types::label::LengthPrefixedHasher;
-use types::wire::accounts::AccessKeySecret;
 use zeroize::Zeroizing;
 
 /// Characters of an id, which are easy to read aloud.

@@ -3,10 +3,10 @@
 use crate::header::SealedHeader;
 use crate::key_derivation::{self, KeyPurpose};
 use crate::{SUITE, SUITE_ITEM_KEYS};
+use messages::recovery::KeyFilesProof;
 use std::fmt;
 use types::ClusterId;
 use types::secret::DataKey;
-use types::wire::recovery::KeyFilesProof;
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 /// 256 random bits.

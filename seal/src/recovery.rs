@@ -9,12 +9,12 @@
 //! does not prove who sealed it.
 
 use aws_lc_rs::agreement::{ECDH_P384, PrivateKey};
+use messages::recovery::{RecoveryKeyId, RecoveryPublicKey};
 use rustls::crypto::aws_lc_rs::hpke::DH_KEM_P384_HKDF_SHA384_AES_256 as HPKE;
 use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey, HpkePublicKey};
 use std::fmt;
 use types::ClusterId;
 use types::secret::OutsideKey;
-use types::wire::recovery::{RecoveryKeyId, RecoveryPublicKey};
 use zeroize::Zeroizing;
 
 /// The number of this suite. It follows those of [`crate::SUITE`] and [`crate::SUITE_ITEM_KEYS`].

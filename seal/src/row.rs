@@ -21,7 +21,7 @@ use crate::provider::{OpenError, Provider};
 use crate::wrap::object_digest;
 use crate::{SUITE, SUITE_ITEM_KEYS};
 use bytes::Bytes;
-use types::wire::metadata::DatasetIdentity;
+use messages::metadata::DatasetIdentity;
 use types::{BucketId, ObjectKey, VersionId};
 use zeroize::Zeroizing;
 

@@ -26,6 +26,13 @@ use bytes::Bytes;
 use disk::{DiskIo, EngineChoice};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
+use messages::ShardStore;
+use messages::checkup::DiskProbes;
+use messages::disk_copy::{CopyAnswer, CopyCall, CopyError};
+use messages::inventory::DiskInventory;
+use messages::shard_store::DiskState;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::upkeep::DiskCapacityReport;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -34,13 +41,6 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use types::placement::{GroupTable, Slot};
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::checkup::DiskProbes;
-use types::wire::disk_copy::{CopyAnswer, CopyCall, CopyError};
-use types::wire::inventory::DiskInventory;
-use types::wire::shard_store::DiskState;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use types::wire::upkeep::DiskCapacityReport;
 use types::{ByteCount, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, ShardKey, block};
 
 /// Configuration of a storage server.
@@ -347,7 +347,7 @@ impl Node {
     }
 
     /// How long writes take at the moment, for the metadata service. Idle disks are left out.
-    pub fn write_times(&self) -> Vec<types::wire::trouble::DiskWriteTime> {
+    pub fn write_times(&self) -> Vec<messages::trouble::DiskWriteTime> {
         self.manager.write_times()
     }
 

@@ -18,9 +18,8 @@
 //! | [`attributes`], [`acl`], [`encryption`], [`secret`] | what is stored about an object, who may use it, and its keys |
 //! | [`lifecycle`] | rules by which a bucket's objects expire |
 //! | [`cluster_settings`] | what is equal on all metadata servers |
-//! | [`wire`] | messages between servers, and the services that answer them |
 //! | [`codec`] | how all of that is encoded |
-//! | [`wording`] | counts and lists in messages for people |
+//! | [`text`], [`wording`] | files as people save them; counts and lists in messages for people |
 //! | [`background`] | the mark of tasks and threads that a server cannot do without |
 //!
 //! This crate does no I/O, and uses neither clocks nor random numbers. It defines what is stored and sent. So the
@@ -48,8 +47,8 @@ pub mod shard;
 mod shard_key;
 pub mod size;
 pub mod storage_class;
+pub mod text;
 mod wall_time;
-pub mod wire;
 pub mod wording;
 
 pub use attributes::Attributes;
@@ -66,3 +65,4 @@ pub use profile::Profile;
 pub use shard::ShardKey;
 pub use size::{ByteCount, ByteOffset};
 pub use storage_class::StorageClass;
+pub use wall_time::WallTime;

@@ -392,6 +392,6 @@ mod tests {
             rule
         };
         let many = LifecycleRules((0..MAX_RULES).map(typical).collect());
-        assert!(many.encode().len() <= crate::wire::metadata::MAX_SETTING_BYTES);
+        assert!(many.encode().len() <= crate::size::MAX_SETTING_BYTES);
     }
 }

@@ -41,7 +41,7 @@ impl ObjectKey {
 }
 
 /// Whether a text has 1 to `most` bytes, and only ASCII letters, digits and these other characters.
-pub(crate) fn is_plain_name(text: &str, most: usize, others: &[u8]) -> bool {
+pub fn is_plain_name(text: &str, most: usize, others: &[u8]) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || others.contains(&byte);
     (1..=most).contains(&text.len()) && text.bytes().all(is_allowed)
 }

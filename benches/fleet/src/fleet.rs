@@ -7,13 +7,13 @@ use crate::size::{DAY, FILLED_BYTES, FleetSize, profile};
 use crate::wire::Wire;
 use anyhow::{Result, ensure};
 use memory_log::{Machine, MemoryLog, Outage};
+use messages::UpkeepService;
+use messages::calls::RemoteServices;
 use metadata::{Keyring, MetadataServer, ServerConfig};
 use std::time::Duration;
 use types::DiskId;
 use types::cluster_settings::{Setting, SettingValue};
 use types::placement::{Disk, Group};
-use types::wire::UpkeepService;
-use types::wire::calls::RemoteServices;
 
 /// The default of `heal_after_seconds`.
 pub(crate) const HEAL_AFTER: u64 = 900;

@@ -3,12 +3,12 @@
 use crate::size::profile;
 use crate::wire::Wire;
 use anyhow::Result;
+use messages::MetadataService;
+use messages::calls::RemoteServices;
+use messages::metadata::{CommitObject, CreateBucket, WrittenLocation, WrittenRun};
 use types::block::SEGMENT_BYTES;
 use types::id::{BucketId, RequestId, SessionId, TenantId, VersionId};
 use types::placement::Group;
-use types::wire::MetadataService;
-use types::wire::calls::RemoteServices;
-use types::wire::metadata::{CommitObject, CreateBucket, WrittenLocation, WrittenRun};
 use types::{ByteCount, NodeId, Slot};
 
 /// Seconds between a gateway's requests for the table, and between its renewals, as in `client/src/background.rs`.

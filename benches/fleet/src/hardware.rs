@@ -1,11 +1,11 @@
 //! The storage servers and their disks, and what they know of the group table.
 
 use crate::account::ByteAccount;
+use messages::healing::SoleCopy;
+use messages::upkeep::{MoveTask, RepairTask};
+use messages::upkeep_news::SlotSizes;
 use std::collections::BTreeSet;
 use types::placement::{Group, GroupTable, TableUpdate};
-use types::wire::healing::SoleCopy;
-use types::wire::upkeep::{MoveTask, RepairTask};
-use types::wire::upkeep_news::SlotSizes;
 use types::{ChunkId, DiskId, GroupId, NodeId};
 
 #[derive(Default)]

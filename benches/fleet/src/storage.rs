@@ -4,12 +4,12 @@ use crate::hardware::{Hardware, SimulatedDisk, shards_in};
 use crate::size::{DISK_BYTES, HOUR};
 use crate::wire::Wire;
 use anyhow::Result;
+use messages::UpkeepService;
+use messages::calls::RemoteServices;
+use messages::healing::DiskProgress;
+use messages::redundancy::DiskContent;
+use messages::upkeep::{CompletedRepair, DiskCapacityReport};
 use std::collections::BTreeMap;
-use types::wire::UpkeepService;
-use types::wire::calls::RemoteServices;
-use types::wire::healing::DiskProgress;
-use types::wire::redundancy::DiskContent;
-use types::wire::upkeep::{CompletedRepair, DiskCapacityReport};
 use types::{ByteCount, DiskId};
 
 /// Seconds between reports, and between requests for moves while none comes.

@@ -2,13 +2,13 @@
 
 use futures::future::BoxFuture;
 use memory_log::MemoryLog;
+use messages::calls::{Call, Transport};
+use messages::metadata::MetadataError;
+use messages::{metadata_calls, upkeep_calls};
 use metadata::MetadataServer;
 use std::ops::Sub;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use types::wire::calls::{Call, Transport};
-use types::wire::metadata::MetadataError;
-use types::wire::{metadata_calls, upkeep_calls};
 
 pub(crate) struct Wire {
     pub(crate) service: Arc<MetadataServer>,

@@ -9,12 +9,12 @@ use crate::world::{self, Shards};
 use anyhow::Result;
 use bench_report::{Report, Sample};
 use disk::EngineChoice;
+use messages::ShardStore;
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_benches::run::{closed_loop, runtime};
 use strongroom_benches::slow::Slow;
 use types::block::SEALED_SEGMENT_BYTES;
-use types::wire::ShardStore;
 
 const SECONDS: u64 = 3;
 const TIME: Duration = Duration::from_secs(SECONDS);

@@ -4,6 +4,8 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use disk::{DiskIo, EngineChoice};
 use futures::{StreamExt, stream};
+use messages::ShardStore;
+use messages::shard_store::{PutShard, ReadShard};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -13,8 +15,6 @@ use storage_node::{
     DiskDevice, DiskFolder, Node, NodeConfig, Stamp, VolumeLimits, WatchConfig, stamp,
 };
 use types::shard::{ChunkDescription, ShardDigest};
-use types::wire::ShardStore;
-use types::wire::shard_store::{PutShard, ReadShard};
 use types::{BlobId, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, ShardKey, block};
 
 pub(crate) const DISK: DiskId = DiskId::new(1);
@@ -73,7 +73,7 @@ pub(crate) async fn open(folder: &Path, engine: EngineChoice) -> Result<Arc<Node
     let node = node.await;
     let reports = node.report().await;
     ensure!(
-        reports[0].state == types::wire::shard_store::DiskState::Serving,
+        reports[0].state == messages::shard_store::DiskState::Serving,
         "{:?}",
         reports[0]
     );

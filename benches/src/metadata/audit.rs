@@ -8,6 +8,9 @@
 use crate::Options;
 use anyhow::{Context, Result, ensure};
 use bench_report::Report;
+use messages::metadata::WallTime;
+use messages::origin::RequestOrigin;
+use messages::trail::{AuditFilter, AuditRecord, WantedRecords};
 use metadata::trail::AuditTrail;
 use metadata::{RecordSelection, TrailReading};
 use seal::StorageKey;
@@ -17,9 +20,6 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Instant;
 use strongroom_benches::run::runtime;
-use types::wire::metadata::WallTime;
-use types::wire::origin::RequestOrigin;
-use types::wire::trail::{AuditFilter, AuditRecord, WantedRecords};
 use types::{BucketId, ByteCount, Label, NodeId, VersionId, codec};
 
 const SERVER: NodeId = NodeId::new(1);

@@ -10,6 +10,8 @@ use crate::world::{Running, Service, clean};
 use anyhow::{Context, Result};
 use bench_report::Report;
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::metadata::{CommitObject, IssuedBlob, Tags, WriteCondition, WrittenLocation};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,8 +20,6 @@ use strongroom_benches::run::{closed_loop, runtime};
 use strongroom_benches::slow::Slow;
 use types::attributes::Attributes;
 use types::block::SEAL_OVERHEAD;
-use types::wire::MetadataService;
-use types::wire::metadata::{CommitObject, IssuedBlob, Tags, WriteCondition, WrittenLocation};
 use types::{BucketId, ByteCount, RequestId, SessionId, VersionId};
 
 const SYNC: Duration = Duration::from_millis(2);

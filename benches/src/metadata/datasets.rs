@@ -9,12 +9,12 @@ use crate::list::{Kind, pages, read_all};
 use crate::world::{Running, cache, filled, log_of, rows_of};
 use anyhow::{Result, bail};
 use bench_report::Report;
+use messages::MetadataService;
+use messages::metadata::{Bucket, Dataset, MetadataError, NameDataset};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use strongroom_benches::run::runtime;
 use types::RequestId;
-use types::wire::MetadataService;
-use types::wire::metadata::{Bucket, Dataset, MetadataError, NameDataset};
 
 /// The number of names with which the time to make a version is compared.
 const FEW: u64 = 1000;

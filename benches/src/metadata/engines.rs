@@ -7,6 +7,7 @@ use crate::world::{cache, clean, filled, random, rows_of, size, whole};
 use crate::{FEW, Options, child, file_reads};
 use anyhow::{Context, Result, bail, ensure};
 use bench_report::{Report, percentile, print};
+use messages::metadata::ListObjects;
 use metadata::store::{ReplacementPart, RowCacheConfig, StartEngine};
 use metadata::{OpenOutcome, Store, StoreError, object_list, object_lookup};
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,6 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 use strongroom_benches::process::{cpu_of, resident};
-use types::wire::metadata::ListObjects;
 
 /// The argument that starts this program as a child.
 pub(crate) const CHILD: &str = "engines-child";

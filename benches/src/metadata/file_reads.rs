@@ -3,8 +3,8 @@
 
 use crate::world::{random, whole};
 use anyhow::{Context, Result, ensure};
+use messages::metadata::Bucket;
 use metadata::{Store, object_lookup};
-use types::wire::metadata::Bucket;
 
 /// The mean of so many lookups of random names.
 pub(crate) fn of_lookups(store: &Store, bucket: &Bucket, names: u64, count: u64) -> Result<f64> {

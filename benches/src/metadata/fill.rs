@@ -5,6 +5,7 @@ use crate::fixed::{GATEWAY, name, scatter, secrets};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use messages::metadata::{WallTime, WriteLease, WrittenRun};
 use metadata::apply;
 use metadata::command::{Commit, CommittedLocation, NamespaceCommand};
 use metadata::keyring::BucketKey;
@@ -18,7 +19,6 @@ use std::thread;
 use tokio::runtime::Handle;
 use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, ContentHeaders};
 use types::placement::Epoch;
-use types::wire::metadata::{WallTime, WriteLease, WrittenRun};
 use types::{BlobId, ByteCount, GroupId, RequestId, SessionId, VersionId};
 
 /// Length of each object: one chunk with the profile 4+2.

@@ -9,13 +9,13 @@ use crate::world::{Running, cache, filled, log_of, random, rows_of};
 use crate::{FEW, Options};
 use anyhow::{Result, ensure};
 use bench_report::{Report, percentile};
+use messages::MetadataService;
+use messages::metadata::{Bucket, ListObjects};
 use metadata::store::RowCacheConfig;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use strongroom_benches::run::runtime;
 use types::size::MIB;
-use types::wire::MetadataService;
-use types::wire::metadata::{Bucket, ListObjects};
 
 const LIMIT: u32 = 1000;
 /// Pages in each round.

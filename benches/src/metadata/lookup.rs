@@ -9,10 +9,10 @@ use crate::world::{Running, cache, filled, log_of, random, rows_of};
 use crate::{FEW, Options};
 use anyhow::Result;
 use bench_report::{Report, percentile};
+use messages::metadata::Bucket;
 use std::time::{Duration, Instant};
 use strongroom_benches::run::runtime;
 use types::size::MIB;
-use types::wire::metadata::Bucket;
 
 /// Lookups in each round.
 const LOOKUPS: u64 = 20_000;

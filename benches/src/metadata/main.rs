@@ -46,13 +46,13 @@ mod world;
 
 use anyhow::{Context, Result, bail};
 use bench_report::Report;
+use messages::row_cache::RowEngine;
 use metadata::store::RowCacheConfig;
 use mimalloc::MiMalloc;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use types::ByteCount;
 use types::size::MIB;
-use types::wire::row_cache::RowEngine;
 
 /// As in `strongroom`.
 #[global_allocator]

@@ -9,6 +9,7 @@ use crate::world::{FillRecord, Running, clean, fill, profile};
 use anyhow::Result;
 use bench_report::Report;
 use futures::future::try_join_all;
+use messages::UpkeepService;
 use metadata::ServerConfig;
 use metadata::tables::{
     CONDEMNED_BLOBS, DEAD_BLOBS, DELETION_QUEUES, DISKS, SHARD_DELETIONS, SPENT_RUNS,
@@ -16,7 +17,6 @@ use metadata::tables::{
 use std::time::{Duration, Instant};
 use strongroom_benches::run::runtime;
 use types::DiskId;
-use types::wire::UpkeepService;
 
 const MOST_NAMES: u64 = 1_000_000;
 /// As on a storage server.

@@ -11,6 +11,7 @@ use crate::commits::Commits;
 use crate::world::{Running, cache, filled, log_of, random, rows_of};
 use anyhow::{Result, anyhow};
 use bench_report::{Report, percentile, print};
+use messages::metadata::Bucket;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,7 +20,6 @@ use std::time::{Duration, Instant};
 use strongroom_benches::process::cpu_of;
 use strongroom_benches::run::{closed_loop, runtime};
 use tokio::runtime::{Handle, Runtime};
-use types::wire::metadata::Bucket;
 
 /// Part of all processors.
 const BUSY: f64 = 0.6;

@@ -7,12 +7,12 @@ use crate::fixed::{GATEWAY, name};
 use crate::world::{Running, cache, fill, log_of, random, rows_of};
 use anyhow::{Result, ensure};
 use bench_report::{Report, percentile};
+use messages::MetadataService;
+use messages::metadata::{Bucket, ListVersions, SetVersioning, VersionPosition, Versioning};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 use strongroom_benches::run::runtime;
 use types::RequestId;
-use types::wire::MetadataService;
-use types::wire::metadata::{Bucket, ListVersions, SetVersioning, VersionPosition, Versioning};
 
 /// Versions of each name.
 const EACH: u32 = 10;

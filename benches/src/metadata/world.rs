@@ -6,6 +6,8 @@ use crate::fixed::{GATEWAY, name, scatter, secrets};
 use anyhow::{Context, Result, ensure};
 use bench_report::print;
 use disk::{DiskIo, EngineChoice};
+use messages::MetadataService;
+use messages::metadata::{Bucket, CreateBucket, Lookup, LookupRange, WallTime};
 use metadata::command::RaiseLevel;
 use metadata::raft::{Network, NodeConfig, RaftNode};
 use metadata::store::RowCacheConfig;
@@ -22,8 +24,6 @@ use strongroom_benches::process::cpu_of;
 use strongroom_benches::run::runtime;
 use types::placement::Disk as AdmittedDisk;
 use types::profile::{DiskClass, Profile};
-use types::wire::MetadataService;
-use types::wire::metadata::{Bucket, CreateBucket, Lookup, LookupRange, WallTime};
 use types::{ByteCount, ClusterId, Label, NodeId, RequestId, TenantId};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::new([0x5e; 16]);

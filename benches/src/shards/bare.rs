@@ -14,6 +14,8 @@ use hyper::server::conn::http1 as server;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use messages::ShardStore;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use std::convert::Infallible;
@@ -25,8 +27,6 @@ use storage_node::SHARD_CLIENT_ROLES;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, ShardKey};
 
 /// Serves until the process is killed.

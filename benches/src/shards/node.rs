@@ -9,6 +9,8 @@ use futures::FutureExt;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream;
+use messages::ShardStore;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use rpc::bulk::PoolLimits;
 use rpc::{AddressBook, AddressResolver};
 use std::fs;
@@ -22,8 +24,6 @@ use storage_node::{
 };
 use types::block::{self, SEALED_SEGMENT_BYTES};
 use types::shard::{ChunkDescription, ShardDigest};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{BlobId, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, Profile, ShardKey};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::new([0xbe; 16]);

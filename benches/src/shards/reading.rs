@@ -4,12 +4,12 @@ use crate::node::{BLOCKS, DISK, key, shard};
 use anyhow::{Result, ensure};
 use bench_report::print;
 use futures::TryFutureExt;
+use messages::ShardStore;
+use messages::shard_store::{PutShard, ReadShard};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_benches::run::closed_loop;
 use types::block::{self, FRAMED_BLOCK_BYTES, SEALED_SEGMENT_BYTES};
-use types::wire::ShardStore;
-use types::wire::shard_store::{PutShard, ReadShard};
 
 /// The order of reads covers all shards equally, and successive reads are far apart.
 const STRIDE: u64 = 7919;

@@ -7,6 +7,7 @@ use crate::nodes::disk_health::{DiskHealth, DiskUse};
 use crate::nodes::group_choice::{GroupCandidate, choose_candidate, random_below};
 use crate::retry::MetadataCaller;
 use erasure::ChunkLayout;
+use messages::metadata::MetadataError;
 use parking_lot::{Mutex, RwLock};
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -17,7 +18,6 @@ use tokio::time::Instant;
 use types::id::{DiskId, GroupId};
 use types::placement::{Epoch, Group, GroupState, GroupTable, TableUpdate};
 use types::profile::{DiskClass, MAX_SHARDS, Profile};
-use types::wire::metadata::MetadataError;
 
 /// In a large table, this many random groups are compared for each choice.
 const SAMPLED_GROUPS: usize = 8;

@@ -9,16 +9,16 @@ use bytes::Bytes;
 use ca::{Credentials, Identity, Role};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::ShardStore;
+use messages::scrub::{DiskScrubStatus, ScrubError};
+use messages::shard_http::{self, MAX_RESPONSE_BYTES, MAX_SHARD_BYTES, Resource};
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::trouble::Complaint;
 use rpc::bulk::{BulkRequest, ConnectionPool, PoolLimits};
 use rpc::{AddressResolver, CallError, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::scrub::{DiskScrubStatus, ScrubError};
-use types::wire::shard_http::{self, MAX_RESPONSE_BYTES, MAX_SHARD_BYTES, Resource};
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use types::wire::trouble::Complaint;
 use types::{ClusterId, DiskId, NodeId, ShardKey, codec};
 
 /// One storage server.
@@ -158,7 +158,7 @@ impl RemoteStorageNode {
         }
     }
 
-    /// As [`DiskProbes::probe`](types::wire::checkup::DiskProbes::probe).
+    /// As [`DiskProbes::probe`](messages::checkup::DiskProbes::probe).
     pub(super) async fn probe(
         &self,
         disk: DiskId,

@@ -3,9 +3,9 @@
 
 use super::{REPORT_TIMEOUT, StorageNodes};
 use futures::future::join_all;
+use messages::scrub::{DiskScrubStatus, ScrubError};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use types::wire::scrub::{DiskScrubStatus, ScrubError};
 use types::{DiskId, NodeId};
 
 /// The progress of the scrub of all disks.

@@ -7,17 +7,17 @@
 use crate::batcher::{Batcher, Lanes, LastRefusal, Waiting};
 use bytes::Bytes;
 use futures::TryFutureExt;
+use messages::shard_batches::{
+    AnswerDecoder, MAX_PAYLOAD_BYTES, MAX_READ_BLOCKS, MAX_REQUESTS, encode_writes,
+};
+use messages::shard_http::Resource;
+use messages::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use rpc::bulk::{BulkRequest, ConnectionPool};
 use rpc::{CallError, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
-use types::wire::shard_batches::{
-    AnswerDecoder, MAX_PAYLOAD_BYTES, MAX_READ_BLOCKS, MAX_REQUESTS, encode_writes,
-};
-use types::wire::shard_http::Resource;
-use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, codec};
 
 /// One exchange that the disk syncs, and one that waits there for the next sync.

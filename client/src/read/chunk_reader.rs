@@ -13,6 +13,7 @@ use crate::read::source_choice::{Source, rank};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use messages::shard_store::{ReadError, ReadShard};
 use std::borrow::Borrow;
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,7 +23,6 @@ use types::DiskId;
 use types::block::{self, CHECKSUM_BYTES, FRAMED_BLOCK_BYTES};
 use types::placement::{Group, Slot};
 use types::shard::ShardKey;
-use types::wire::shard_store::{ReadError, ReadShard};
 
 /// How often an overdue read without a hedge checks whether its disk has become silent.
 const SILENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -33,6 +33,7 @@ use crate::task::OwnedTask;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
+use messages::metadata::{LocatedVersion, LookupRange, ObjectLock, ObjectVersion, WallTime};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -42,7 +43,6 @@ use tokio::time::{Instant, sleep};
 use types::block::FRAMED_BLOCK_BYTES;
 use types::secret::OutsideKey;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{LocatedVersion, LookupRange, ObjectLock, ObjectVersion, WallTime};
 use types::{Attributes, ObjectKey, VersionId};
 
 /// How many blocks the first and the longest read have.

@@ -6,6 +6,7 @@ use crate::error::GetError;
 use crate::read::plan::{ChunkLayouts, ChunkLocation, ReadPlan, segment_slice};
 use bytes::Bytes;
 use erasure::{BlobLayout, ErasureCoder};
+use messages::metadata::MetadataError;
 use seal::OpenError;
 use seal::binding::BindingKey;
 use seal::provider::plain_length;
@@ -16,7 +17,6 @@ use types::block::SEGMENT_BYTES;
 use types::manifest::{BlobLocation, ChunkRun, LocatedExtent};
 use types::profile::Profile;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::MetadataError;
 
 /// The requested range of one blob. Dropping it wipes its key.
 pub(crate) struct Extent {

@@ -21,6 +21,10 @@ use crate::error::{GetError, SlowDownCause};
 use crate::read::extent::{Extent, covered_until, inconsistent_answer};
 
 use crate::task::OwnedTask;
+use messages::metadata::{
+    LocatedObject, LocatedVersion, Lookup, LookupRange, MAX_EXTENTS, ObjectVersion,
+};
+use messages::origin::Origins;
 use seal::binding::BindingKey;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -32,10 +36,6 @@ use types::manifest::LocatedExtent;
 use types::name::ObjectKey;
 use types::secret::OutsideKey;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
-    LocatedObject, LocatedVersion, Lookup, LookupRange, MAX_EXTENTS, ObjectVersion,
-};
-use types::wire::origin::Origins;
 
 /// With this few extents left, the next ones are looked up.
 const LOW_WATERMARK: usize = MAX_EXTENTS / 4;

@@ -24,6 +24,9 @@ use crate::read::plan::ShardRead;
 use crate::{Client, KnownBucket};
 use bytes::Bytes;
 use futures::future::{join_all, try_join, try_join_all};
+use messages::metadata::{
+    LocatedObject, Lookup, LookupRange, MAX_LOOKUPS, MetadataError, ObjectVersion,
+};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -31,9 +34,6 @@ use tokio::time::Instant;
 use types::block::FRAMED_BLOCK_BYTES;
 use types::id::{ChunkId, DiskId};
 use types::size::ByteCount;
-use types::wire::metadata::{
-    LocatedObject, Lookup, LookupRange, MAX_LOOKUPS, MetadataError, ObjectVersion,
-};
 use types::{ObjectKey, VersionId};
 
 /// A piece is copied if its segment is at least this many times as long. The next segment is then decrypted into the same

@@ -19,6 +19,8 @@ use crate::task::OwnedTask;
 use crate::{Client, background};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use messages::metadata::MetadataError;
+use messages::recoding::{FEATURE_LEVEL, RecodeFailure, RecodeOrders, RecodeRequest, RecodeTask};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,10 +28,6 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until};
 use types::background::essential;
 use types::id::{BlobId, TenantId};
-use types::wire::metadata::MetadataError;
-use types::wire::recoding::{
-    FEATURE_LEVEL, RecodeFailure, RecodeOrders, RecodeRequest, RecodeTask,
-};
 
 /// How many blobs a gateway has at a time. Small ones wait for syncs and the log, so it takes several to be fast.
 const MAX_TASKS: usize = 8;

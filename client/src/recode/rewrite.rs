@@ -7,11 +7,11 @@ use crate::write::chunk_builder::{ChunkBuilder, memory_footprint};
 use crate::write::pipeline::{ChunkPipeline, MAX_CHUNKS_IN_FLIGHT};
 use crate::write::upload_context::{Redundancy, UploadContext};
 use erasure::BlobLayout;
+use messages::metadata::{MetadataError, WrittenLocation};
+use messages::recoding::{RecodeFailure, RecodeTask, RecodedBlob};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
-use types::wire::metadata::{MetadataError, WrittenLocation};
-use types::wire::recoding::{RecodeFailure, RecodeTask, RecodedBlob};
 
 /// Why a blob stays as it is.
 #[derive(Debug, thiserror::Error)]

@@ -6,12 +6,12 @@
 //! What always holds: a call is sent after all of its requests have asked, so its answer is as linearizable as that of
 //! a call of their own. No answer is kept. If the request that sends a call is given up, another one sends it again.
 
+use messages::metadata::{Bucket, MetadataError};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::{OnceCell, Semaphore};
 use types::BucketName;
-use types::wire::metadata::{Bucket, MetadataError};
 
 /// Calls in flight for one name.
 const MAX_CALLS: usize = 2;

@@ -5,12 +5,12 @@
 
 use crate::batcher::{Lanes, LastRefusal, Waiting};
 use bytes::Bytes;
+use messages::calls::Call;
+use messages::commit_batches::{COMMITS_PATH, CommitAnswers, CommitBatch, MAX_COMMITS};
+use messages::metadata_calls::commit_object;
 use rpc::{CallError, Channel, StatusCode, full_body};
 use std::sync::Arc;
 use tokio::sync::oneshot;
-use types::wire::calls::Call;
-use types::wire::commit_batches::{COMMITS_PATH, CommitAnswers, CommitBatch, MAX_COMMITS};
-use types::wire::metadata_calls::commit_object;
 use types::{NodeId, codec};
 
 /// Short batches cost more than they save: with 4 turns, 8 writers are a tenth slower than without batches.
@@ -94,8 +94,8 @@ fn split(response: Response, count: usize) -> Option<Vec<Response>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::commit_batches::CommitAnswer;
-    use types::wire::metadata::MetadataError;
+    use messages::commit_batches::CommitAnswer;
+    use messages::metadata::MetadataError;
 
     /// Commits go by themselves only after a response that proves that none was carried out.
     #[test]

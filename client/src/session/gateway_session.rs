@@ -15,6 +15,7 @@
 use crate::retry::{MetadataCaller, with_timeout};
 use crate::session::issued_blobs::IssuedBlobPool;
 use crate::session::lease::LeasePool;
+use messages::metadata::MetadataError;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,6 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use types::id::{NodeId, RequestId, SessionId};
-use types::wire::metadata::MetadataError;
 
 /// The service refuses a number that is 4096 or more ahead of the oldest one in use. Long before that, a request waits
 /// until the oldest one is answered or has timed out.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::{BucketId, Label};
 
-use types::wire::metadata::IssuedBlob;
+use messages::metadata::IssuedBlob;
 
 /// Blobs in one call: the most that the service issues.
 pub(super) const BATCH_SIZE: u32 = 64;

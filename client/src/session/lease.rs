@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{ChunkId, LeaseId};
 
-use types::wire::metadata::WriteLease;
+use messages::metadata::WriteLease;
 
 /// One lease. It is not returned while another reference to it exists.
 #[derive(Debug)]

@@ -15,6 +15,9 @@
 
 use futures::FutureExt;
 use machine::Machine;
+use messages::MetadataService;
+use messages::metadata::{LocatedObject, Lookup, MAX_LOOKUPS, MetadataError};
+use messages::origin::Origins;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::AssertUnwindSafe;
@@ -25,9 +28,6 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use types::NodeId;
-use types::wire::MetadataService;
-use types::wire::metadata::{LocatedObject, Lookup, MAX_LOOKUPS, MetadataError};
-use types::wire::origin::Origins;
 
 /// Calls in flight to one server that need not be full. With four, eight readers hardly share a call.
 const MAX_CALLS: usize = 2;

@@ -27,6 +27,9 @@ use crate::session::server_directory::{ChosenReplica, ServerDirectory};
 use bytes::Bytes;
 use ca::Credentials;
 use futures::future::BoxFuture;
+use messages::calls::{Call, Leadership, RemoteServices, RetrySafety, Transport, response_error};
+use messages::metadata::MetadataError;
+use messages::trouble::Vitals;
 use rpc::{AddressBook, AddressResolver, CallError, Channel, StatusCode};
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -34,11 +37,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use types::wire::calls::{
-    Call, Leadership, RemoteServices, RetrySafety, Transport, response_error,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::trouble::Vitals;
 use types::{ClusterId, HostAddress, NodeId, ObjectKey};
 
 /// All attempts at a call together. An election takes a fifth of it.

@@ -2,13 +2,13 @@
 
 use crate::error::{GetError, KeyRefusal};
 use crate::retry::MetadataCaller;
+use messages::metadata::{MetadataError, NamedKey};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::secret::OutsideKey;
-use types::wire::metadata::{MetadataError, NamedKey};
 
 /// How long a key is kept.
 const KEPT: Duration = Duration::from_secs(3);

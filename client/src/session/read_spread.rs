@@ -11,12 +11,12 @@
 //!
 //! Every server's answer is linearizable, so a wrong choice only costs time. This module does no I/O.
 
+use messages::calls::{Call, ReadOffer};
+use messages::metadata::VersionPosition;
+use messages::metadata_calls as calls;
 use serde::Deserialize;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::calls::{Call, ReadOffer};
-use types::wire::metadata::VersionPosition;
-use types::wire::metadata_calls as calls;
 use types::{NodeId, ObjectKey, codec};
 
 /// A lookup is overdue after so many times what the leader takes, within these bounds. A listing always has the longer one.

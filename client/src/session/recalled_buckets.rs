@@ -11,6 +11,7 @@
 
 use crate::Client;
 use crate::retry::CallOutcome;
+use messages::metadata::{Bucket, BucketFence, MetadataError};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,7 +19,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::BucketName;
-use types::wire::metadata::{Bucket, BucketFence, MetadataError};
 
 /// Names that are remembered. Any one of them makes room for a further name.
 const MAX_NAMES: usize = 4096;

@@ -3,11 +3,11 @@
 use crate::session::gateway_session::{Session, SessionManager};
 use crate::session::issued_blobs::{BATCH_SIZE, BucketBlobs, IssuedBlobPool, LOW_WATERMARK};
 use crate::session::lease::{ChunkIds, Lease, LeasePool};
+use messages::metadata::{Bucket, IssuedBlob, MetadataError};
 use std::sync::Arc;
 use tokio::time::Instant;
 use types::BucketId;
 use types::id::LeaseId;
-use types::wire::metadata::{Bucket, IssuedBlob, MetadataError};
 
 impl LeasePool {
     /// Takes 1 to `most` consecutive ids. Opens a lease if none has any left.

@@ -16,6 +16,12 @@ use crate::session::leader_errors::LeaderErrors;
 use crate::session::read_spread::ReplicaReads;
 use ca::{Credentials, Identity, PeerCertificate, Role, TrustList};
 use futures::future::BoxFuture;
+use messages::EnrolmentService;
+use messages::calls::{
+    CERTIFICATES_PATH, Call, ClusterView, LEADER_PATH, Leadership, RemoteServices, Transport,
+};
+use messages::metadata::MetadataError;
+use messages::trouble::{Padded, Vitals};
 use parking_lot::{Mutex, MutexGuard};
 use rpc::{AddressBook, AddressResolver, Channel, FallbackAddresses};
 use std::collections::BTreeMap;
@@ -24,12 +30,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use types::background::essential;
-use types::wire::EnrolmentService;
-use types::wire::calls::{
-    CERTIFICATES_PATH, Call, ClusterView, LEADER_PATH, Leadership, RemoteServices, Transport,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::trouble::{Padded, Vitals};
 use types::{ClusterId, HostAddress, NodeId, codec};
 
 /// A server says who leads at least this often; otherwise its connection is dead.

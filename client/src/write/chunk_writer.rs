@@ -30,13 +30,13 @@ use crate::write::runs::WrittenChunk;
 use crate::write::upload_context::{Redundancy, UploadContext};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use messages::shard_store::{self, PutShard};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use types::id::{ChunkId, DiskId};
 use types::placement::Group;
 use types::shard::ShardKey;
-use types::wire::shard_store::{self, PutShard};
 
 /// How many groups are tried for one chunk.
 const MAX_GROUPS_TRIED: usize = 4;

@@ -9,14 +9,14 @@ use crate::error::PutError;
 use crate::retry::CallOutcome;
 use crate::session::gateway_session::Session;
 
+use messages::metadata::{
+    CommitObject, CommitPart, CopySource, IssuedBlob, MetadataError, ObjectLock, Tags, WallTime,
+    WriteCondition, WrittenLocation,
+};
 use types::attributes::{Attributes, Checksum};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteCount;
-use types::wire::metadata::{
-    CommitObject, CommitPart, CopySource, IssuedBlob, MetadataError, ObjectLock, Tags, WallTime,
-    WriteCondition, WrittenLocation,
-};
 
 /// A blob whose bytes are all durable, and to which nothing refers yet.
 pub(crate) struct UncommittedBlob<'a> {

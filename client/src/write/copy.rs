@@ -6,11 +6,11 @@
 
 use crate::error::PutError;
 use crate::{Client, StoredObject};
-use types::attributes::Checksum;
-use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
+use messages::metadata::{
     Bucket, CopyObject, CopyPart, CopySource, ObjectLock, Tags, WallTime, WriteCondition,
 };
+use types::attributes::Checksum;
+use types::size::{ByteCount, ByteOffset};
 use types::{Attributes, ObjectKey, VersionId};
 
 impl Client {

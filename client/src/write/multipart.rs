@@ -7,11 +7,11 @@
 
 use crate::error::{GetError, ListError, PutError};
 use crate::{Client, StoredObject};
-use types::attributes::{ChecksumAlgorithm, ChecksumKind};
-use types::wire::metadata::{
+use messages::metadata::{
     AbortUpload, Bucket, CompleteUpload, CreateUpload, ListParts, ListUploads, ObjectLock,
     PartPage, SelectedPart, Tags, UploadPage, WriteCondition,
 };
+use types::attributes::{ChecksumAlgorithm, ChecksumKind};
 use types::{Attributes, ObjectKey, VersionId};
 
 /// A new multipart upload.

@@ -14,12 +14,12 @@ use crate::write::chunk_writer::{ChunkTarget, write_chunk};
 use crate::write::runs::{RunBuilder, WrittenChunk};
 use crate::write::upload_context::UploadContext;
 use futures::FutureExt;
+use messages::metadata::{MetadataError, WrittenLocation};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use types::manifest::CHUNKS_PER_RUN;
 use types::placement::Group;
 use types::profile::Profile;
-use types::wire::metadata::{MetadataError, WrittenLocation};
 
 /// How many chunks of one upload are coded and sent while the next one is filled.
 pub(crate) const MAX_CHUNKS_IN_FLIGHT: usize = 2;

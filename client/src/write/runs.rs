@@ -4,11 +4,11 @@
 //! So a chunk that was written to another group ends the run before it, and the chunks after it begin a new one.
 
 use crate::session::lease::Lease;
+use messages::metadata::WrittenRun;
 use std::sync::Arc;
 use types::id::{ChunkId, GroupId};
 use types::manifest::CHUNKS_PER_RUN;
 use types::placement::{Epoch, Slot};
-use types::wire::metadata::WrittenRun;
 
 /// Where a chunk was written.
 #[derive(Debug)]

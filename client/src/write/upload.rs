@@ -25,6 +25,10 @@ use crate::write::upload_context::{Redundancy, UploadContext};
 use bytes::Bytes;
 use erasure::BlobLayout;
 use futures::future::BoxFuture;
+use messages::metadata::{
+    Bucket, CopySource, IssuedBlob, MetadataError, ObjectLock, QuotaCheck, Tags, WallTime,
+    WriteCondition, WrittenLocation,
+};
 use seal::binding::BindingKey;
 use seal::segment::{LastSegment, SegmentSealer};
 use std::sync::Arc;
@@ -34,10 +38,6 @@ use types::block::{SEAL_OVERHEAD, SEGMENT_BYTES};
 use types::manifest::{CHUNKS_PER_RUN, INLINE_LIMIT};
 use types::profile::Profile;
 use types::size::{ByteCount, MIB};
-use types::wire::metadata::{
-    Bucket, CopySource, IssuedBlob, MetadataError, ObjectLock, QuotaCheck, Tags, WallTime,
-    WriteCondition, WrittenLocation,
-};
 use types::{Attributes, ObjectKey, VersionId};
 
 /// For bodies of at least this length, the quota is checked before any byte is taken. For a shorter one, the call costs

@@ -3,12 +3,12 @@
 use crate::fake::{Fault, World, config, eventually, finish, key, noise, range};
 use bytes::Bytes;
 use client::{ClientConfig, PutError, SealingMode, SlowDownCause};
+use messages::metadata::{LookupRange, WrittenLocation, WrittenRun};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::Slot;
-use types::wire::metadata::{LookupRange, WrittenLocation, WrittenRun};
 use types::{DiskId, GroupId};
 
 fn runs(world: &World, name: &str) -> Vec<WrittenRun> {

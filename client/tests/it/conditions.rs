@@ -3,9 +3,9 @@
 use crate::fake::{World, key, noise};
 use client::{BucketError, DeleteError, GetError, PutError, StoredObject};
 use futures::future::join_all;
+use messages::metadata::{EtagMatch, LookupRange, Tags, WriteCondition};
 use types::Attributes;
 use types::size::ByteCount;
-use types::wire::metadata::{EtagMatch, LookupRange, Tags, WriteCondition};
 
 fn matches(etag: EtagMatch) -> WriteCondition {
     WriteCondition {

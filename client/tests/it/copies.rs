@@ -2,8 +2,8 @@
 
 use crate::fake::{World, key, noise, range};
 use client::PutError;
+use messages::metadata::{CopySource, LookupRange, ObjectLock, Tags, WriteCondition};
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{CopySource, LookupRange, ObjectLock, Tags, WriteCondition};
 use types::{Attributes, VersionId};
 
 const MIB: usize = 1 << 20;

@@ -3,11 +3,11 @@
 use crate::fake::{Fault, World, collect, config, noise, range};
 use client::{ClientConfig, GetError, SlowDownCause};
 use futures::TryStreamExt;
+use messages::metadata::{LookupRange, WriteCondition};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use types::placement::GroupState;
 use types::size::{ByteCount, MIB};
-use types::wire::metadata::{LookupRange, WriteCondition};
 
 /// Sizes whose last chunk has one segment, has empty shards, ends within a segment, and is full.
 const SIZES: [usize; 5] = [4097, 70_000, 700_001, 4 << 20, (4 << 20) + 1_000_000];

@@ -2,11 +2,11 @@
 
 use crate::fake::{Fault, World, collect, key, noise, range, write};
 use client::{GetError, KeyRefusal};
+use messages::metadata::{LookupRange, Tags, WriteCondition};
 use seal::binding::digest_customer_key;
 use types::Attributes;
 use types::encryption::ObjectEncryption;
 use types::secret::OutsideKey;
-use types::wire::metadata::{LookupRange, Tags, WriteCondition};
 
 /// The bytes are rebuilt from other shards like all others, and open only with the key.
 /// Method: an object in a metadata row and one on disks, read while two of six disks are lost.

@@ -5,6 +5,7 @@ use crate::fake::{Fault, PACKET_BYTES, World, config, finish, key, noise, range}
 use bytes::Bytes;
 use client::{ClientConfig, Share};
 use futures::TryStreamExt;
+use messages::metadata::LookupRange;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -12,7 +13,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use types::TenantId;
 use types::size::{ByteCount, MIB};
-use types::wire::metadata::LookupRange;
 
 /// 22 MB/s.
 const PER_PACKET: Duration = Duration::from_millis(3);

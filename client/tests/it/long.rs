@@ -3,10 +3,10 @@
 use crate::fake::{Lie, World, config, eventually, noise, range};
 use client::{ClientConfig, GetError, ObjectBody};
 use futures::{StreamExt, TryStreamExt};
+use messages::metadata::{Lookup, LookupRange, MAX_EXTENTS, MetadataError, WriteCondition};
 use std::time::Duration;
 use types::VersionId;
 use types::size::{ByteCount, KIB};
-use types::wire::metadata::{Lookup, LookupRange, MAX_EXTENTS, MetadataError, WriteCondition};
 
 /// Parts of 1 to about 20 000 bytes, some of them inline.
 fn parts(count: u64) -> Vec<Vec<u8>> {

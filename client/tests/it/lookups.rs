@@ -3,8 +3,8 @@
 use crate::fake::{World, noise};
 use client::{Client, GetError, ObjectHead};
 use futures::future::join_all;
+use messages::metadata::{Bucket, LookupRange};
 use std::sync::Arc;
-use types::wire::metadata::{Bucket, LookupRange};
 
 const OBJECTS: usize = 20;
 const AT_ONCE: usize = 400;

@@ -2,10 +2,10 @@
 
 use crate::fake::{Fault, World, config, key, noise, range};
 use client::{ClientConfig, GetError, LocatedRange, WantedRange};
+use messages::metadata::LookupRange;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::LookupRange;
 
 const SEGMENT: u64 = 64 << 10;
 

@@ -4,11 +4,11 @@ use crate::fake::{Fault, World, config, eventually, finish, key, noise, range};
 use bytes::Bytes;
 use client::{ClientConfig, ObjectBody, PutError, SlowDownCause};
 use futures::{FutureExt, StreamExt};
+use messages::metadata::LookupRange;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use types::size::{ByteCount, ByteOffset, MIB};
-use types::wire::metadata::LookupRange;
 
 fn tight() -> ClientConfig {
     ClientConfig {

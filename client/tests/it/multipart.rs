@@ -4,11 +4,11 @@ use crate::fake::{World, chosen, finish, key, noise, range};
 use bytes::Bytes;
 use client::{GetError, PutError, SlowDownCause};
 use futures::future::join_all;
-use types::Attributes;
-use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
+use messages::metadata::{
     ListUploads, LookupRange, MetadataError, ObjectLock, Tags, UploadEntry, WriteCondition,
 };
+use types::Attributes;
+use types::size::{ByteCount, ByteOffset};
 
 const MIB: usize = 1 << 20;
 /// Lengths of parts: inline, several segments, one chunk, more than two chunks.

@@ -2,8 +2,8 @@
 
 use crate::fake::{World, key, noise};
 use client::PutError;
+use messages::usage::ExceededQuota;
 use types::size::ByteCount;
-use types::wire::usage::ExceededQuota;
 
 const MIB: usize = 1 << 20;
 

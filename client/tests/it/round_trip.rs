@@ -2,10 +2,10 @@
 
 use crate::fake::{World, collect, key, noise, range};
 use client::{GetError, PutError};
+use messages::metadata::{LookupRange, Tags, WriteCondition, WrittenLocation};
 use std::sync::atomic::Ordering;
 use types::Attributes;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{LookupRange, Tags, WriteCondition, WrittenLocation};
 
 const SEGMENT: u64 = 64 << 10;
 const CHUNK: u64 = 64 * SEGMENT;

@@ -4,6 +4,10 @@ use ca::{Authority, Identity, PeerCertificate, Role};
 use client::MetadataRouter;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::calls::{Call, ClusterView, LEADER_PATH, RetrySafety, Transport};
+use messages::commit_batches::{COMMITS_PATH, CommitAnswer, CommitAnswers, CommitBatch};
+use messages::metadata::MetadataError;
+use messages::metadata_calls::commit_object;
 use rpc::{
     AddressBook, AddressResolver, CallResponse, Listener, Request, Service, StatusCode,
     make_response,
@@ -13,10 +17,6 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use types::wire::calls::{Call, ClusterView, LEADER_PATH, RetrySafety, Transport};
-use types::wire::commit_batches::{COMMITS_PATH, CommitAnswer, CommitAnswers, CommitBatch};
-use types::wire::metadata::MetadataError;
-use types::wire::metadata_calls::commit_object;
 use types::{ClusterId, HostAddress, NodeId, codec};
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);

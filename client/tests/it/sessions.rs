@@ -3,8 +3,8 @@
 use crate::fake::{World, config, eventually, finish, key, noise};
 use bytes::Bytes;
 use client::{Client, GetError, PutError, SlowDownCause};
+use messages::metadata::{LookupRange, MetadataError, WriteCondition};
 use std::time::Duration;
-use types::wire::metadata::{LookupRange, MetadataError, WriteCondition};
 
 /// If a session expires, the upload that began in it fails with `SlowDown`. The next one gets a new session.
 #[tokio::test]

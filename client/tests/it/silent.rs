@@ -3,9 +3,9 @@
 
 use crate::fake::{Fault, World, config, noise, range};
 use futures::future::join_all;
+use messages::metadata::LookupRange;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use types::wire::metadata::LookupRange;
 
 /// How late a GET may be: a few times the 20 ms after which a read counts as slow.
 const LATE: Duration = Duration::from_millis(500);

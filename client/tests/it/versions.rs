@@ -3,11 +3,11 @@
 use crate::fake::{World, collect, key, noise};
 use client::{DeleteError, Download, GetError, PutError, StoredObject};
 use futures::StreamExt;
-use types::VersionId;
-use types::wire::metadata::{
+use messages::metadata::{
     DeletedObject, EtagMatch, ListVersions, LookupRange, ObjectVersion, Tags, VersionEntry,
     Versioning, WriteCondition,
 };
+use types::VersionId;
 
 const NULL: Option<ObjectVersion> = Some(ObjectVersion::Null);
 

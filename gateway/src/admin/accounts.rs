@@ -11,7 +11,7 @@
 //! GET    /labels             [LabelEntry], as far as the label of this gateway covers them
 //! ```
 //!
-//! Bodies are JSON of at most 16 KiB, with the types of `types::wire::accounts`. A refusal is an [`AdminError`], which
+//! Bodies are JSON of at most 16 KiB, with the types of `messages::accounts`. A refusal is an [`AdminError`], which
 //! says what to do. Responses must not be cached, and are not logged. The log contains the ids of users and keys, not
 //! names.
 
@@ -22,15 +22,15 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::{delete, get, put};
 use axum::{Router, middleware};
+use messages::AccountService;
+use messages::accounts::{
+    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, NewAccessKey, User,
+};
+use messages::metadata::MetadataError;
+use messages::policies::PolicyRefusal;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use types::label_catalogue::LabelEntry;
-use types::wire::AccountService;
-use types::wire::accounts::{
-    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, NewAccessKey, User,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::policies::PolicyRefusal;
 use types::{Label, TenantId};
 
 /// The longest body of a request.

@@ -16,11 +16,11 @@ use axum::response::{IntoResponse, Json, Response};
 use axum::routing::post;
 use axum::{Router, middleware};
 use futures::future::BoxFuture;
+use messages::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use types::NodeId;
 use types::label_catalogue::LabelEntry;
-use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
 
 /// A full catalogue of labels.
 const MAX_BODY_BYTES: usize = 512 << 10;

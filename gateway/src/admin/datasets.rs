@@ -13,9 +13,9 @@ use axum::response::Json;
 use axum::routing::get;
 use axum::{Router, middleware};
 use client::{BucketError, Client};
+use messages::metadata::{Dataset, MetadataError};
 use std::sync::Arc;
 use types::BucketId;
-use types::wire::metadata::{Dataset, MetadataError};
 
 pub(super) fn router(client: Arc<Client>) -> Router {
     Router::new()

@@ -46,11 +46,11 @@ use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Either, Full};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
+use messages::origin::{Origins, RequestOrigin};
+use messages::{AccountService, UsageService};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use types::wire::origin::{Origins, RequestOrigin};
-use types::wire::{AccountService, UsageService};
 use types::{HostAddress, NodeId, TenantId};
 
 pub use accounts::{AdminError, IssuedKey, explain_refusal};

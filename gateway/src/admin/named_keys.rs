@@ -16,11 +16,11 @@ use axum::http::StatusCode;
 use axum::response::Json;
 use axum::routing::{get, post, put};
 use axum::{Router, middleware};
+use messages::AccountService;
+use messages::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyUses, NewNamedKey};
 use serde::Deserialize;
 use std::sync::Arc;
 use types::id::BucketId;
-use types::wire::AccountService;
-use types::wire::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyUses, NewNamedKey};
 use types::{Label, ObjectKey, TenantId};
 
 #[derive(Deserialize)]

@@ -23,10 +23,10 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::{get, post};
 use futures::future::BoxFuture;
+use messages::inventory::DiskInventory;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
-use types::wire::inventory::DiskInventory;
 use types::{DiskId, NodeId};
 
 /// The longest body of a request.

@@ -19,13 +19,13 @@ use axum::http::StatusCode;
 use axum::response::Json;
 use axum::routing::{delete, get, put};
 use axum::{Router, middleware};
+use messages::AccountService;
+use messages::metadata::MetadataError;
+use messages::policies::{HeldPolicy, PolicyChange, PolicyHolder, UserGroup};
 use policy::{MAX_POLICY_BYTES, Policy, PolicyKind};
 use serde::Deserialize;
 use std::sync::Arc;
 use types::TenantId;
-use types::wire::AccountService;
-use types::wire::metadata::MetadataError;
-use types::wire::policies::{HeldPolicy, PolicyChange, PolicyHolder, UserGroup};
 
 /// A document as a JSON string: each quote in it takes two bytes.
 const MAX_BODY_BYTES: usize = 3 * MAX_POLICY_BYTES;

@@ -15,15 +15,15 @@ use axum::response::Json;
 use axum::routing::post;
 use axum::{Router, middleware};
 use client::Client;
+use messages::AccountService;
+use messages::metadata::{Bucket, BucketSetting, MetadataError};
+use messages::policies::{HeldPolicy, PolicyHolder};
 use policy::{Finding, FindingKind, Policy, PolicyKind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 use types::TenantId;
-use types::wire::AccountService;
-use types::wire::metadata::{Bucket, BucketSetting, MetadataError};
-use types::wire::policies::{HeldPolicy, PolicyHolder};
 
 /// The feature level of the release whose changes [`FindingKind::Changes`] describes.
 pub const CHANGED_AT_LEVEL: u32 = 8;

@@ -8,7 +8,7 @@
 //! PUT /tenants/ID/quota       QuotaChange -> Quota
 //! ```
 //!
-//! The types are in `types::wire::usage`. A refusal is an [`AdminError`](super::accounts::AdminError). Responses name
+//! The types are in `messages::usage`. A refusal is an [`AdminError`](super::accounts::AdminError). Responses name
 //! buckets at every label, so they must not be cached, and no name is logged.
 
 use super::accounts::{AdminFailure, MAX_BODY_BYTES, forbid_caching};
@@ -17,12 +17,12 @@ use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::response::Json;
 use axum::routing::{get, put};
 use axum::{Router, middleware};
-use serde::Deserialize;
-use std::sync::Arc;
-use types::wire::UsageService;
-use types::wire::usage::{
+use messages::UsageService;
+use messages::usage::{
     BucketKeyVersions, BucketUsage, Quota, QuotaChange, QuotaHolder, TenantUsage,
 };
+use serde::Deserialize;
+use std::sync::Arc;
 use types::{BucketId, BucketName, TenantId};
 
 #[derive(Deserialize)]

@@ -63,8 +63,8 @@ mod tests {
     use super::*;
     use crate::auth::caller::Caller;
     use crate::auth::caller::tests::credential;
+    use messages::accounts::AccessKeyState;
     use std::sync::Arc;
-    use types::wire::accounts::AccessKeyState;
 
     /// A list gives each caller what it names, and a grant to the caller itself counts before one to everybody.
     /// Method: a table of lists for a user and for a caller without a signature.

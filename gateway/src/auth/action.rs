@@ -1,6 +1,6 @@
 //! The actions of S3, by the names that policies use.
 
-use types::wire::metadata::ObjectVersion;
+use messages::metadata::ObjectVersion;
 
 /// What an operation does to a bucket or to its objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,6 +19,9 @@ use crate::auth::session_tokens::SessionTokens;
 use crate::auth::user_directory::UserDirectory;
 use crate::http::key_revocation::RevokedKeys;
 use futures::future::BoxFuture;
+use messages::accounts::{AccessKeySecret, AccountService, is_access_key_id};
+use messages::metadata::{MetadataError, WallTime};
+use messages::roles::{DIRECTORY_KEY_PREFIX, FoundSession, MAX_SESSION_TOKEN_BYTES};
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::collections::HashMap;
@@ -27,9 +30,6 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use subtle::ConstantTimeEq;
 use tokio::time::Instant;
-use types::wire::accounts::{AccessKeySecret, AccountService, is_access_key_id};
-use types::wire::metadata::{MetadataError, WallTime};
-use types::wire::roles::{DIRECTORY_KEY_PREFIX, FoundSession, MAX_SESSION_TOKEN_BYTES};
 
 /// How long the result of a lookup is used, counted from the start of the lookup.
 const MAX_AGE: Duration = Duration::from_millis(500);
@@ -344,8 +344,8 @@ mod tests {
     use crate::auth::caller::tests::credential;
     use futures::FutureExt;
     use futures::future::join_all;
+    use messages::accounts::{AccessKeyState, Credential};
     use std::sync::atomic::{AtomicUsize, Ordering};
-    use types::wire::accounts::{AccessKeyState, Credential};
 
     /// Accounts with one key. They take `delay` to answer, and count the lookups.
     struct Fake {
@@ -374,9 +374,9 @@ mod tests {
         }
     }
 
-    type Reply<'a, T> = types::wire::metadata::MetadataFuture<'a, T>;
+    type Reply<'a, T> = messages::metadata::MetadataFuture<'a, T>;
 
-    impl types::wire::account_calls::Fake for Fake {
+    impl messages::account_calls::Fake for Fake {
         fn credential(&self, id: String) -> Reply<'_, Option<Credential>> {
             self.lookups.fetch_add(1, Ordering::Relaxed);
             async move {

@@ -6,15 +6,15 @@
 
 use crate::auth::decision::{Clearance, Standing};
 use crate::auth::user_policies;
+use messages::accounts::{AccessKeyState, Credential};
+use messages::metadata::{Bucket, WallTime};
+use messages::origin::RequestOrigin;
+use messages::roles::{Claims, SessionCredential};
 use policy::{Policy, Principal};
 use s3s::auth::SecretKey;
 use s3s::dto::Owner;
 use std::fmt;
 use std::sync::Arc;
-use types::wire::accounts::{AccessKeyState, Credential};
-use types::wire::metadata::{Bucket, WallTime};
-use types::wire::origin::RequestOrigin;
-use types::wire::roles::{Claims, SessionCredential};
 use types::{Label, TenantId};
 
 /// An active access key and its user, or the role whose session it belongs to. A role is treated like a user, whose id
@@ -331,9 +331,9 @@ impl fmt::Debug for Caller {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use messages::accounts::{AccessKeyInfo, AccessKeySecret, User};
+    use messages::metadata::{Versioning, WallTime};
     use types::profile::{DiskClass, Profile};
-    use types::wire::accounts::{AccessKeyInfo, AccessKeySecret, User};
-    use types::wire::metadata::{Versioning, WallTime};
     use types::{BucketId, BucketName};
 
     pub(crate) fn credential(id: &str, state: AccessKeyState) -> Credential {

@@ -8,10 +8,10 @@ use crate::auth::caller::{CallerSession, Requester, account_id};
 use crate::http::client_source::ClientConnection;
 use crate::iso_date::iso_date;
 use http::{HeaderMap, HeaderName, header};
+use messages::roles::Claims;
 use policy::{ANONYMOUS, Context, Principal};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use types::TenantId;
-use types::wire::roles::Claims;
 
 /// The global keys of one request. Every other key is absent.
 #[derive(Clone, Copy)]
@@ -120,10 +120,10 @@ mod tests {
     use crate::auth::caller::Caller;
     use crate::auth::caller::tests::credential;
     use http::HeaderValue;
+    use messages::accounts::AccessKeyState;
+    use messages::metadata::WallTime;
+    use messages::roles::SessionCredential;
     use std::sync::Arc;
-    use types::wire::accounts::AccessKeyState;
-    use types::wire::metadata::WallTime;
-    use types::wire::roles::SessionCredential;
 
     /// Each kind of caller has the values that AWS documents, and lacks the keys that it lacks there.
     /// Method: a table of keys for a user, a user's session, a role's session, and a request without a signature.

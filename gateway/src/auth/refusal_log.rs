@@ -8,6 +8,9 @@
 //! Nobody needs a valid key to be refused, so the records of such requests must not become as many as the requests. A
 //! known caller waits for room in the queue instead. If the gateway fails, the refusals that still wait are lost.
 
+use messages::AccountService;
+use messages::metadata::MetadataError;
+use messages::trail::RefusedRequest;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,9 +18,6 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use types::background::essential;
-use types::wire::AccountService;
-use types::wire::metadata::MetadataError;
-use types::wire::trail::RefusedRequest;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How many refusals of unknown callers are reported one by one in an interval.
@@ -142,14 +142,14 @@ async fn send(accounts: &dyn AccountService, requests: Vec<RefusedRequest>, more
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::metadata::MetadataFuture;
     use parking_lot::Mutex;
-    use types::wire::metadata::MetadataFuture;
 
     /// Fails at first.
     #[derive(Default)]
     struct Audit(Mutex<Vec<(Vec<RefusedRequest>, u64)>>);
 
-    impl types::wire::account_calls::Fake for Audit {
+    impl messages::account_calls::Fake for Audit {
         fn note_refused(&self, requests: Vec<RefusedRequest>, more: u64) -> MetadataFuture<'_, ()> {
             let mut noted = self.0.lock();
             noted.push((requests, more));

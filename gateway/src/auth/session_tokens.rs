@@ -3,14 +3,14 @@
 //! Signatures are checked with the id of an access key alone. So once a token has proved right, it is kept under its
 //! key's id, and every lookup of the key uses it.
 
+use messages::accounts::AccessKeySecret;
+use messages::metadata::WallTime;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use tokio::time::Instant;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::metadata::WallTime;
 
 /// Tokens that are kept. They have some hundred bytes each, and at most
-/// [`MAX_SESSION_TOKEN_BYTES`](types::wire::roles::MAX_SESSION_TOKEN_BYTES).
+/// [`MAX_SESSION_TOKEN_BYTES`](messages::roles::MAX_SESSION_TOKEN_BYTES).
 const MAX_TOKENS: usize = 10_000;
 
 /// Tokens by the ids of their access keys.

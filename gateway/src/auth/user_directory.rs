@@ -1,14 +1,14 @@
 //! The names of users and roles, for the owners and grantees that responses show.
 
+use messages::accounts::{AccountService, User};
+use messages::metadata::MetadataError;
+use messages::roles::Role;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use types::TenantId;
-use types::wire::accounts::{AccountService, User};
-use types::wire::metadata::MetadataError;
-use types::wire::roles::Role;
 
 /// How long the list of users is used.
 const MAX_AGE: Duration = Duration::from_secs(60);

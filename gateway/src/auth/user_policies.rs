@@ -1,8 +1,8 @@
 //! The policies that apply to a caller, read once for each lookup of its key.
 
+use messages::accounts::PolicyDocument;
 use policy::{Policy, PolicyKind};
 use std::sync::Arc;
-use types::wire::accounts::PolicyDocument;
 
 const DENY_EVERYTHING: &str = r#"{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}"#;
 

@@ -13,9 +13,9 @@
 use crate::checksum::crc_combine::CrcCombiner;
 use crate::checksum::digest::BodyHasher;
 use crate::checksum::{self, kind_name};
+use messages::metadata::UploadedPart;
 use s3s::{S3Result, s3_error};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
-use types::wire::metadata::UploadedPart;
 
 /// The checksum that an upload has chosen.
 pub(crate) type ChecksumChoice = (ChecksumAlgorithm, ChecksumKind);
@@ -115,8 +115,8 @@ mod tests {
     use super::*;
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;
+    use messages::metadata::WallTime;
     use types::size::ByteCount;
-    use types::wire::metadata::WallTime;
 
     const MIB_5: u64 = 5 << 20;
 

@@ -14,6 +14,7 @@ use super::{EventConfig, EventTargets};
 use crate::iso_date::iso_date;
 use crate::query::percent_encode_path;
 use client::Client;
+use messages::metadata::{Bucket, DeletedObject, ObjectVersion};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -23,7 +24,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 use types::ObjectKey;
-use types::wire::metadata::{Bucket, DeletedObject, ObjectVersion};
 
 /// The targets of this gateway.
 pub(crate) struct Notifications {

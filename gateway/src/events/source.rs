@@ -12,10 +12,10 @@
 //! ```
 
 use client::{BucketError, Client};
+use messages::metadata::Bucket;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use types::wire::metadata::Bucket;
 use types::{BucketId, BucketName, Label};
 
 const SOURCE_START: &str = "{\"Source\":";

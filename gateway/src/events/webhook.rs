@@ -1,8 +1,8 @@
 //! A target that takes events by POST, over http or https.
 
-use identity::direct_client;
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use reqwest::{Client, Url};
+use rpc::direct_client;
 use std::time::Duration;
 use zeroize::Zeroizing;
 

@@ -12,10 +12,10 @@
 //! ```
 
 use super::ceilings::{Ceilings, Moves};
+use messages::shares::{Measure, Measures};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use types::wire::shares::{Measure, Measures};
 
 /// The people of a role are admitted on their portions at up to this many times the role's rate of requests. A portion
 /// without a debt admits a request however small it is, so a crowd would otherwise pass the ceiling at once.

@@ -7,11 +7,11 @@
 //!
 //! Without a ceiling, nothing here takes a lock or reads the clock.
 
+use messages::shares::{Measure, Measures};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::shares::{Measure, Measures};
 
 /// How many seconds of its rate a token bucket holds.
 const BURST_SECONDS: f64 = 1.0;

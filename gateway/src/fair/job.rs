@@ -3,8 +3,8 @@
 use crate::error_details::invalid_argument;
 use http::HeaderMap;
 use http::header::USER_AGENT;
+use messages::shares::{MAX_JOB_NAME, is_job_name};
 use s3s::S3Result;
-use types::wire::shares::{MAX_JOB_NAME, is_job_name};
 
 const JOB_HEADER: &str = "x-strongroom-job";
 

@@ -10,6 +10,8 @@ use crate::auth::caller::Requester;
 use crate::error_details::with_header;
 use client::Share;
 use http::header::RETRY_AFTER;
+use messages::metadata::Bucket;
+use messages::shares::Measure;
 use s3s::{Body, HttpResponse, S3Result, s3_error};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -18,8 +20,6 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use types::BucketId;
-use types::wire::metadata::Bucket;
-use types::wire::shares::Measure;
 
 pub(super) const THROTTLED: &str = "strongroom_gateway_throttled_requests_total";
 /// A client that comes back after this many seconds notices a raised ceiling.
@@ -265,10 +265,10 @@ mod tests {
     use futures::{StreamExt, stream};
     use http_body::Frame;
     use http_body_util::{BodyExt, StreamBody};
+    use messages::shares::Measures;
     use std::convert::Infallible;
     use tokio::time::Instant;
     use types::TenantId;
-    use types::wire::shares::Measures;
 
     static PIECE: [u8; 1 << 16] = [0; 1 << 16];
 

@@ -10,12 +10,12 @@
 use super::allowance::{Allowance, Portions};
 use super::tally::Row;
 use client::Share;
+use messages::shares::{Allotment, Measure, Measures, PersonReport, is_person_name};
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::shares::{Allotment, Measure, Measures, PersonReport, is_person_name};
 
 /// The most people of one role.
 pub(super) const MAX_PEOPLE: usize = 1024;

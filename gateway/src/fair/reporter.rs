@@ -14,17 +14,17 @@ use super::tally::MAX_ROWS;
 use super::users::{ActiveUser, ActiveUsers};
 use crate::config::LeaderConfig;
 use client::{Client, OwnedTask};
+use messages::metadata::MetadataError;
+use messages::shares::{
+    Allotment, Allotments, MAX_REPORTED_PEOPLE, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, Measures,
+    REPORT_INTERVAL, UserAllotment, UserReport,
+};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use types::background::essential;
-use types::wire::metadata::MetadataError;
-use types::wire::shares::{
-    Allotment, Allotments, MAX_REPORTED_PEOPLE, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, Measures,
-    REPORT_INTERVAL, UserAllotment, UserReport,
-};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The least time between a report about users who have woken up and the next report.
@@ -235,7 +235,7 @@ mod people_tests;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::shares::{Measure, Measures};
+    use messages::shares::{Measure, Measures};
     use types::{BucketId, TenantId};
 
     fn request(users: &ActiveUsers, tenant: u64, bucket: u64) -> Arc<ActiveUser> {

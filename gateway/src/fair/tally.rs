@@ -1,10 +1,10 @@
 //! What one user has done at this gateway since the last report about it, by bucket and job.
 
+use messages::shares::{ReportedRow, TrafficCounts};
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use types::BucketId;
-use types::wire::shares::{ReportedRow, TrafficCounts};
 
 /// With so many rows, a new one has no job. With twice as many, it has no bucket either.
 const NAMED_ROWS: usize = 32;

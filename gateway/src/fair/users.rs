@@ -9,6 +9,7 @@ use super::people::People;
 use super::tally::Tally;
 use crate::auth::caller::Caller;
 use client::Share;
+use messages::shares::ShareHolder;
 use parking_lot::{Mutex, RwLock};
 use std::borrow::Borrow;
 use std::collections::HashMap;
@@ -19,7 +20,6 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use types::TenantId;
-use types::wire::shares::ShareHolder;
 
 /// Requests of different users rarely take the same lock.
 const STRIPES: usize = 16;

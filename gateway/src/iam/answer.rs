@@ -5,12 +5,12 @@ use crate::iso_date::iso_date;
 use crate::xml::escape;
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
+use messages::metadata::{MetadataError, WallTime};
+use messages::policies::PolicyRefusal;
+use messages::roles::MAX_SESSION_POLICY_BYTES;
+use messages::sign_in::SignInRefusal;
 use s3s::{Body, HttpResponse, S3Error, S3ErrorCode};
 use std::time::{Duration, UNIX_EPOCH};
-use types::wire::metadata::{MetadataError, WallTime};
-use types::wire::policies::PolicyRefusal;
-use types::wire::roles::MAX_SESSION_POLICY_BYTES;
-use types::wire::sign_in::SignInRefusal;
 
 /// An element of an answer.
 pub(super) struct Element {

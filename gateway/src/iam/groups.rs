@@ -3,7 +3,7 @@
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
 use super::{IamResult, Session, page};
-use types::wire::policies::{PolicyChange, UserGroup};
+use messages::policies::{PolicyChange, UserGroup};
 
 impl Session {
     pub(super) async fn create_group(&self, form: &mut Form) -> IamResult {

@@ -4,8 +4,8 @@ use super::answer::{IamError, text};
 use super::form::Form;
 use super::{IamResult, Session, page};
 use crate::query::percent_encode;
+use messages::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 use policy::{Policy, PolicyKind};
-use types::wire::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 
 /// What a policy belongs to.
 #[derive(Clone, Copy)]

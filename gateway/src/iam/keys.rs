@@ -6,9 +6,9 @@
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
 use super::{IamResult, Session, page};
+use messages::accounts::{AccessKeyInfo, AccessKeyState, Credential, NewAccessKey};
+use messages::metadata::MetadataError;
 use types::Label;
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState, Credential, NewAccessKey};
-use types::wire::metadata::MetadataError;
 
 impl Session {
     pub(super) async fn create_access_key(&self, form: &mut Form) -> IamResult {

@@ -7,8 +7,8 @@ use super::form::Form;
 use super::inline::{Kind, checked_document};
 use super::{IamResult, Session, page};
 use crate::query::percent_encode;
+use messages::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 use std::mem;
-use types::wire::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 
 /// The most characters of a description.
 const MAX_DESCRIPTION: usize = 1000;

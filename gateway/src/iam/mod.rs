@@ -50,14 +50,14 @@ use form::Form;
 use http::request::Parts;
 use http::{Method, Request, header};
 use identity::openid::IdentityKeys;
+use messages::AccountService;
+use messages::accounts::User;
+use messages::origin::{Origins, RequestOrigin};
+use messages::roles::SessionOrigin;
+use messages::trail::RefusedRequest;
 use s3s::{HttpResponse, S3Error, S3ErrorCode};
 use sign_in::Visit;
 use std::sync::Arc;
-use types::wire::AccountService;
-use types::wire::accounts::User;
-use types::wire::origin::{Origins, RequestOrigin};
-use types::wire::roles::SessionOrigin;
-use types::wire::trail::RefusedRequest;
 
 /// An API, by the service for which its requests are signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
 use super::{IamResult, Session};
+use messages::policies::{HeldPolicy, MAX_PROVIDER_NAME, PolicyHolder, is_provider_name};
 use serde::{Deserialize, Serialize};
-use types::wire::policies::{HeldPolicy, MAX_PROVIDER_NAME, PolicyHolder, is_provider_name};
 
 /// Client ids of one provider, as on AWS.
 const MAX_CLIENTS: usize = 100;

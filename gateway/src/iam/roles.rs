@@ -4,9 +4,9 @@ use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
 use super::{IamResult, Session, page};
 use crate::query::percent_encode;
+use messages::policies::PolicyChange;
+use messages::roles::{MAX_DESCRIPTION_BYTES, MAX_TRUST_POLICY_BYTES, Role};
 use policy::{Policy, PolicyKind};
-use types::wire::policies::PolicyChange;
-use types::wire::roles::{MAX_DESCRIPTION_BYTES, MAX_TRUST_POLICY_BYTES, Role};
 
 /// How long the sessions of a role last at most, in seconds, as on AWS.
 const DEFAULT_MAX_SECONDS: u32 = 3600;

@@ -10,13 +10,13 @@ use super::failed_proofs::FailedProofs;
 use super::form::Form;
 use super::sts::{describe_assumed, session_policy};
 use super::trust::{Assumption, denied};
-use types::wire::AccountService;
-use types::wire::accounts::{AccessKeySecret, is_user_name};
-use types::wire::directories::{Directory, MAX_PERSON_BYTES};
-use types::wire::metadata::MetadataError;
-use types::wire::origin::{Origins, RequestOrigin};
-use types::wire::roles::MIN_SESSION_SECONDS;
-use types::wire::sign_in::{LoginMethod, Proof, SignIn, SignInRefusal, SignedIn};
+use messages::AccountService;
+use messages::accounts::{AccessKeySecret, is_user_name};
+use messages::directories::{Directory, MAX_PERSON_BYTES};
+use messages::metadata::MetadataError;
+use messages::origin::{Origins, RequestOrigin};
+use messages::roles::MIN_SESSION_SECONDS;
+use messages::sign_in::{LoginMethod, Proof, SignIn, SignInRefusal, SignedIn};
 
 /// The longest `DurationSeconds` that MinIO takes: a year. The session gets what its directory and its role allow.
 const MAX_ASKED_SECONDS: usize = 365 * 86_400;

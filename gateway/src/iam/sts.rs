@@ -7,12 +7,12 @@ use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
 use super::{Api, IamResult, Session};
 use crate::auth::caller::account_id;
-use policy::{Policy, PolicyKind};
-use types::wire::accounts::PolicyDocument;
-use types::wire::roles::{
+use messages::accounts::PolicyDocument;
+use messages::roles::{
     AssumedRole, IssuedSession, MAX_ROLE_SESSION_SECONDS, MAX_SESSION_POLICY_BYTES,
     MAX_USER_SESSION_SECONDS, MIN_SESSION_SECONDS, NewSession, Role, is_session_name,
 };
+use policy::{Policy, PolicyKind};
 
 const ASSUME_ROLE: &str = "sts:AssumeRole";
 const OPERATIONS: [&str; 3] = ["GetCallerIdentity", "GetSessionToken", "AssumeRole"];

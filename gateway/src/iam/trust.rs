@@ -6,10 +6,10 @@ use super::answer::IamError;
 use super::sts::read_trust;
 use crate::auth::caller::{Requester, account_id};
 use crate::auth::global_keys::{GlobalKeys, provider_arn};
+use messages::AccountService;
+use messages::roles::{Claims, Role};
 use policy::{Context, Decision, Principal, Request};
 use types::TenantId;
-use types::wire::AccountService;
-use types::wire::roles::{Claims, Role};
 
 /// A request for a session, by an identity whose proof was verified.
 pub(super) struct Assumption<'a> {

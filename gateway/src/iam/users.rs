@@ -3,8 +3,8 @@
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
 use super::{IamResult, Session, page};
-use types::wire::accounts::User;
-use types::wire::policies::PolicyHolder;
+use messages::accounts::User;
+use messages::policies::PolicyHolder;
 
 impl Session {
     pub(super) async fn create_user(&self, form: &mut Form) -> IamResult {

@@ -21,16 +21,16 @@ use crate::auth::caller::account_id;
 use identity::IdentityError;
 use identity::openid::{IdentityKeys, VerifiedToken, claimed_issuer};
 use jsonwebtoken::dangerous;
-use serde_json::{Map, Value};
-use types::TenantId;
-use types::wire::AccountService;
-use types::wire::accounts::{AccessKeySecret, PolicyDocument};
-use types::wire::metadata::MetadataError;
-use types::wire::policies::PolicyHolder;
-use types::wire::roles::{
+use messages::AccountService;
+use messages::accounts::{AccessKeySecret, PolicyDocument};
+use messages::metadata::MetadataError;
+use messages::policies::PolicyHolder;
+use messages::roles::{
     AssumedRole, Claims, IssuedSession, MAX_ROLE_SESSION_SECONDS, NewSession, SessionOrigin,
 };
-use types::wire::sign_in::{Proof, SignIn, SignInRefusal};
+use messages::sign_in::{Proof, SignIn, SignInRefusal};
+use serde_json::{Map, Value};
+use types::TenantId;
 
 /// The claim in which a provider lists the ARNs of the only roles that a token may assume.
 const ROLES_CLAIM: &str = "https://aws.amazon.com/roles";

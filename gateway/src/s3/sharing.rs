@@ -6,11 +6,11 @@ use crate::s3::gate::{Change, Listing, Need, Object, Permit, Target, Whole};
 use crate::s3::protocol::acl::{CannedAcl, RequestedAcl, group_uri, permission_name};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::ownership::ObjectOwnership;
+use messages::metadata::BucketSetting;
 use s3s::dto::{Grant, Grantee as ShownGrantee, Owner, Permission as ShownPermission, Type};
 use s3s::{S3Error, S3Result, s3_error};
 use std::collections::HashMap;
 use types::acl::{Acl, AclPermission, Grantee};
-use types::wire::metadata::BucketSetting;
 
 /// The headers with which a request names a list.
 pub(crate) const ACL_HEADERS: [&str; 6] = [

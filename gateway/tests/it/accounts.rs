@@ -2,8 +2,8 @@
 
 use crate::cluster::{ACCESS_KEY, FOREIGN_KEY, HIGH_KEY, OTHER_KEY, World};
 use crate::wire::{Ask, Reply, ask};
+use messages::accounts::{AccessKeyState, AccountService};
 use std::time::{Duration, Instant};
-use types::wire::accounts::{AccessKeyState, AccountService};
 
 fn by(key: &str, mut ask: Ask) -> Ask {
     ask.access_key = key.into();

@@ -2,15 +2,15 @@
 
 use crate::cluster::{World, service};
 use crate::server::Tls;
+use messages::MetadataService;
+use messages::accounts::{AccessKeyInfo, AccessKeyState, User};
+use messages::metadata::CreateBucket;
+use messages::usage::{BucketUsage, Quota, TenantUsage, UsageCount};
 use metadata::MetadataServer;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use strongroom_gateway::{AdminError, IssuedKey};
 use types::id::RequestId;
-use types::wire::MetadataService;
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState, User};
-use types::wire::metadata::CreateBucket;
-use types::wire::usage::{BucketUsage, Quota, TenantUsage, UsageCount};
 use types::{BucketName, Label, NodeId, TenantId};
 
 /// The admin API of a gateway.

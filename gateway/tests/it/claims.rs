@@ -6,10 +6,10 @@ use crate::sts::Keys;
 use crate::web_identity::{ISSUER, Key, PROVIDER, form, in_seconds, serve};
 use crate::wire::{Ask, Reply, ask, exchange};
 use jsonwebtoken::jwk::JwkSet;
+use messages::accounts::AccountService;
+use messages::policies::{PolicyChange, PolicyHolder};
 use serde_json::{Value, json};
 use types::TenantId;
-use types::wire::accounts::AccountService;
-use types::wire::policies::{PolicyChange, PolicyHolder};
 
 /// The condition key of the claim `sub`.
 pub(crate) const SUBJECT: &str = "idp.example.org/realm:sub";

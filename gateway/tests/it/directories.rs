@@ -10,6 +10,10 @@ use crate::sts::Keys;
 use crate::web_identity::{ISSUER, Key};
 use crate::wire::{Reply, ask};
 use jsonwebtoken::jwk::JwkSet;
+use messages::directories::{
+    Directory, DirectorySecrets, DirectorySource, KeySetPlace, MappingRule, OpenIdSettings,
+    PublicDocument,
+};
 use metadata::Command;
 use metadata::command::{ClusterCommand, DirectoryCommand};
 use metadata::tables::{Mapping, SiteSecret};
@@ -17,10 +21,6 @@ use serde::Serialize;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use types::wire::directories::{
-    Directory, DirectorySecrets, DirectorySource, KeySetPlace, MappingRule, OpenIdSettings,
-    PublicDocument,
-};
 use types::{Label, codec};
 
 const NAME: &str = "campus";

@@ -4,12 +4,12 @@ use crate::cluster::{HIGH_KEY, World};
 use crate::wire::{Ask, Reply, ask};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use messages::accounts::AccountService;
+use messages::named_keys::{NamedKeyChange, NewNamedKey};
+use messages::{MetadataService, UsageService};
 use seal::md5::Md5;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use types::wire::accounts::AccountService;
-use types::wire::named_keys::{NamedKeyChange, NewNamedKey};
-use types::wire::{MetadataService, UsageService};
 use types::{Label, TenantId};
 
 const MIB: usize = 1 << 20;
@@ -622,7 +622,7 @@ async fn a_lowered_bucket_refuses_its_old_key() {
     let name = "lowered".to_owned().try_into().expect("a name");
     let bucket = world.service.bucket(name).await.expect("a bucket").id;
     for by in [1, 2] {
-        let change = types::wire::labels::Relabel {
+        let change = messages::labels::Relabel {
             bucket,
             from: label.clone(),
             to: Label::default(),

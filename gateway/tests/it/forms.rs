@@ -2,13 +2,13 @@
 
 use crate::cluster::{ACCESS_KEY, FOREIGN_KEY, HIGH_KEY, OTHER_KEY, SECRET, World};
 use crate::wire::{ask, cut};
+use messages::AccountService;
+use messages::accounts::AccessKeyState;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use strongroom_wire::{BOUNDARY, Form};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use types::wire::AccountService;
-use types::wire::accounts::AccessKeyState;
 
 const FILE: &[u8] = b"123456789";
 /// SHA-256 of [`FILE`].

@@ -3,13 +3,13 @@
 use crate::cluster::{ACCESS_KEY, FOREIGN_KEY, HIGH_KEY, OTHER_KEY, SECRET, World};
 use crate::memory_log::MemoryLog;
 use crate::wire::{Ask, Reply, ask};
+use messages::accounts::AccountService;
+use messages::policies::{PolicyChange, PolicyHolder};
 use metadata::command::{ApprovalCommand, ClusterCommand};
 use metadata::{Command, Proposal, ReplicatedLog};
 use std::net::SocketAddr;
 use strongroom_wire::encode;
 use types::Label;
-use types::wire::accounts::AccountService;
-use types::wire::policies::{PolicyChange, PolicyHolder};
 
 pub(crate) const ALL: &str = r#"{"Statement":{"Effect":"Allow","Action":"iam:*","Resource":"*"}}"#;
 const READ: &str = r#"{"Statement":{"Effect":"Allow","Action":"s3:Get*","Resource":"*"}}"#;

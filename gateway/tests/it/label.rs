@@ -3,8 +3,8 @@
 use crate::cluster::{FOREIGN_KEY, HIGH_KEY, OTHER_KEY, SECRET, World};
 use crate::wire::{Ask, Reply, ask, exchange};
 use client::NewBucket;
+use messages::accounts::{AccessKeySecret, AccountService, NewAccessKey};
 use types::label_catalogue::{LabelEntry, LabelKind};
-use types::wire::accounts::{AccessKeySecret, AccountService, NewAccessKey};
 use types::{Label, TenantId};
 
 const DELETIONS: &str = "<Delete><Object><Key>key</Key></Object></Delete>";

@@ -12,6 +12,11 @@ use client::{Balancing, Client, ClientConfig};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use machine::Machine;
+use messages::ShardStore;
+use messages::accounts::{AccessKeySecret, AccountService, NewAccessKey};
+use messages::calls::{Call, RemoteServices, Transport};
+use messages::metadata::{MetadataError, metadata_calls};
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use metadata::{MetadataServer, ServerConfig};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -25,11 +30,6 @@ use types::placement::Disk;
 use types::profile::DiskClass;
 use types::shard::ChunkDescription;
 use types::size::{ByteCount, GIB};
-use types::wire::ShardStore;
-use types::wire::accounts::{AccessKeySecret, AccountService, NewAccessKey};
-use types::wire::calls::{Call, RemoteServices, Transport};
-use types::wire::metadata::{MetadataError, metadata_calls};
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, Label, NodeId, ShardKey, TenantId};
 
 const LARGE: Machine = Machine {

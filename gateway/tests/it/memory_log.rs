@@ -3,6 +3,7 @@
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::metadata::WallTime;
 use metadata::command::{RaiseLevel, Tick};
 use metadata::store::InMemory;
 use metadata::{
@@ -11,7 +12,6 @@ use metadata::{
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use tempfile::TempDir;
-use types::wire::metadata::WallTime;
 
 /// The time of every event: Sun, 06 Nov 1994 08:49:37.5 GMT.
 const NOW: WallTime = WallTime(784_111_777_500);

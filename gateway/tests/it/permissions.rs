@@ -6,8 +6,8 @@ use crate::verdicts::{
     world,
 };
 use crate::wire::{Ask, ask};
+use messages::accounts::{AccessKeySecret, AccountService, NewAccessKey};
 use types::Label;
-use types::wire::accounts::{AccessKeySecret, AccountService, NewAccessKey};
 
 /// Tags, a retention, a legal hold and an access control list on a new object each need their own permission.
 /// Method: a neighbour with `s3:PutObject`, without and with the further action; by PUT, copy, multipart upload and form.

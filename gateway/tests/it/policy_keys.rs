@@ -4,12 +4,12 @@ use crate::cluster::{ACCESS_KEY, OTHER_KEY, World, service};
 use crate::iam::{ALL, allow, iam};
 use crate::server::Tls;
 use crate::wire::ask;
+use messages::accounts::AccountService;
+use messages::metadata::BucketSetting;
+use messages::policies::{PolicyChange, PolicyHolder};
 use strongroom_gateway::{FindingKind, PolicyCheck};
 use strongroom_wire::encode;
 use types::TenantId;
-use types::wire::accounts::AccountService;
-use types::wire::metadata::BucketSetting;
-use types::wire::policies::{PolicyChange, PolicyHolder};
 
 const OF_USER: &str = r#""Action":"s3:GetObject","Resource":"*""#;
 const OF_BUCKET: &str =

@@ -2,11 +2,11 @@
 
 use crate::cluster::World;
 use crate::wire::{Reply, ask};
+use messages::UsageService;
+use messages::metadata::MetadataError;
+use messages::usage::{LimitChange, QuotaChange, QuotaHolder};
 use std::time::{Duration, Instant};
 use types::TenantId;
-use types::wire::UsageService;
-use types::wire::metadata::MetadataError;
-use types::wire::usage::{LimitChange, QuotaChange, QuotaHolder};
 
 const MIB: usize = 1 << 20;
 

@@ -6,14 +6,14 @@ use crate::label::by;
 use crate::wire::{Ask, Reply, ask};
 use client::{Client, ClientConfig};
 use futures::future::BoxFuture;
+use messages::calls::{Call, RemoteServices, Transport};
+use messages::metadata::{BucketFence, MetadataError};
+use messages::metadata_calls::{self, PREFIX};
 use metadata::MetadataServer;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use strongroom_gateway::{Authenticator, Gateway};
 use types::codec;
-use types::wire::calls::{Call, RemoteServices, Transport};
-use types::wire::metadata::{BucketFence, MetadataError};
-use types::wire::metadata_calls::{self, PREFIX};
 
 /// Calls that a gateway makes now and then, whatever its requests are.
 const UPKEEP: [&str; 6] = [

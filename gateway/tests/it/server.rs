@@ -3,6 +3,9 @@
 use crate::cluster::{ACCESS_KEY, OTHER_KEY, World, service};
 use crate::wire::{Ask, ask, now};
 use futures::future::BoxFuture;
+use messages::accounts::AccessKeyState;
+use messages::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
+use messages::{AccountService, UsageService};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
@@ -22,9 +25,6 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use types::label_catalogue::LabelEntry;
 use types::size::ByteCount;
-use types::wire::accounts::AccessKeyState;
-use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
-use types::wire::{AccountService, UsageService};
 use types::{DiskId, NodeId, TenantId};
 
 /// Shutdown lets open requests finish, closes idle connections, and accepts no more.

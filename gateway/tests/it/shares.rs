@@ -4,18 +4,18 @@ use crate::cluster::{FOREIGN_KEY, HIGH_KEY, OTHER_KEY, World};
 use crate::label::by;
 use crate::wire::{Ask, Reply, ask, exchange};
 use futures::future::join_all;
+use messages::metadata::{MetadataError, MetadataFuture};
+use messages::shares::{
+    Allotments, Measures, ShareChange, ShareHolder, TrafficCounts, TrafficRow, UserReport,
+};
+use messages::usage::LimitChange::{self, AtMost, Keep, Unlimited};
+use messages::{UsageService, usage_calls};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use strongroom_gateway::LeaderConfig;
 use tokio::time::{sleep, timeout};
-use types::wire::metadata::{MetadataError, MetadataFuture};
-use types::wire::shares::{
-    Allotments, Measures, ShareChange, ShareHolder, TrafficCounts, TrafficRow, UserReport,
-};
-use types::wire::usage::LimitChange::{self, AtMost, Keep, Unlimited};
-use types::wire::{UsageService, usage_calls};
 use types::{NodeId, TenantId};
 
 const TENANT: TenantId = TenantId::new(1);

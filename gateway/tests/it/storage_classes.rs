@@ -4,11 +4,11 @@ use crate::cluster::World;
 use crate::datasets::made;
 use crate::multipart::Lab;
 use crate::wire::{Ask, Reply, ask};
+use messages::MetadataService;
+use messages::metadata::{Bucket, Lookup, LookupRange};
 use types::manifest::BlobLocation;
 use types::placement::Disk;
 use types::profile::DiskClass::{self, Flash, Spinning};
-use types::wire::MetadataService;
-use types::wire::metadata::{Bucket, Lookup, LookupRange};
 use types::{BlobId, Profile};
 
 const HEADER: &str = "x-amz-storage-class";

@@ -3,14 +3,14 @@
 use crate::cluster::{ACCESS_KEY, FOREIGN_KEY, HIGH_KEY, OTHER_KEY, SECRET, World, keyring};
 use crate::memory_log::MemoryLog;
 use crate::wire::ask;
+use messages::accounts::{AccessKeySecret, AccountService};
+use messages::metadata::WallTime;
+use messages::policies::{PolicyChange, PolicyHolder};
 use serde::Serialize;
 use std::time::Duration;
 use strongroom_wire::{Ask, Form, Reply, encode, exchange, now, signed_chunks};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use types::wire::accounts::{AccessKeySecret, AccountService};
-use types::wire::metadata::WallTime;
-use types::wire::policies::{PolicyChange, PolicyHolder};
 use types::{Label, codec};
 
 const ROLE: &str = "arn:aws:iam::000000000001:role/reader";
@@ -331,7 +331,7 @@ async fn sessions_have_the_callers_label() {
         let made = Keys::in_answer(&reply);
         let token = AccessKeySecret::new(made.token.expect("a token"));
         let found = world.service.session(made.id, token).await.expect("found");
-        let types::wire::roles::FoundSession::Active(found) = found else {
+        let messages::roles::FoundSession::Active(found) = found else {
             panic!("not active: {found:?}");
         };
         assert_eq!(found.credential.key.label, label);

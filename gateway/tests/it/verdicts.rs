@@ -2,11 +2,11 @@
 
 use crate::cluster::{ACCESS_KEY, OTHER_KEY, SECRET, World};
 use crate::wire::{Ask, Reply, ask};
+use messages::accounts::AccountService;
+use messages::policies::{PolicyChange, PolicyHolder};
 use serde_json::{Value, json};
 use std::time::Duration;
 use strongroom_wire::Form;
-use types::wire::accounts::AccountService;
-use types::wire::policies::{PolicyChange, PolicyHolder};
 
 pub(crate) const ALLOWED: bool = true;
 pub(crate) const DENIED: bool = false;

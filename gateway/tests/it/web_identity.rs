@@ -4,12 +4,12 @@ use crate::cluster::{ACCESS_KEY, World};
 use crate::wire::ask;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode as sign};
+use messages::accounts::AccountService;
+use messages::policies::{PolicyChange, PolicyHolder};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 use strongroom_wire::{Reply, encode, exchange};
-use types::wire::accounts::AccountService;
-use types::wire::policies::{PolicyChange, PolicyHolder};
 
 pub(crate) const ISSUER: &str = "https://idp.example.org/realm";
 pub(crate) const PROVIDER: &str = "arn:aws:iam::000000000001:oidc-provider/idp.example.org/realm";

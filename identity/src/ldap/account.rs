@@ -8,10 +8,10 @@ use super::entry::Entry;
 use super::failure::Failure;
 use super::settings::Settings;
 use ldap3::ldap_escape;
+use messages::directories::{LdapFlavour, MAX_PERSON_BYTES};
 use std::str::FromStr;
 use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime, UtcOffset};
-use types::wire::directories::{LdapFlavour, MAX_PERSON_BYTES};
 
 /// The bit `ACCOUNTDISABLE` of `userAccountControl`.
 const DISABLED: i64 = 2;

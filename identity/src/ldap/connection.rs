@@ -7,10 +7,10 @@ use super::settings::Replica;
 use super::transport::Transport;
 use futures::future::try_join_all;
 use ldap3::{Ldap, Scope, SearchOptions};
+use messages::directories::LdapFlavour;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
-use types::wire::directories::LdapFlavour;
 
 /// Asks for the DN alone (RFC 4511, section 4.5.1.8).
 pub(super) const NO_ATTRIBUTES: &[&str] = &["1.1"];

@@ -9,8 +9,8 @@ use super::entry::Entry;
 use super::failure::Failure;
 use super::settings::Settings;
 use ldap3::ldap_escape;
+use messages::directories::LdapFlavour;
 use std::collections::BTreeSet;
-use types::wire::directories::LdapFlavour;
 
 /// Most groups of one person. Active Directory returns no more for one search.
 pub(super) const MAX_GROUPS: usize = 1000;

@@ -30,14 +30,14 @@ use account::{Account, is_name};
 use connection::Connection;
 use dn::Dn;
 use failure::Failure;
+use messages::directories::{DirectorySecrets, LdapFlavour, LdapSettings};
+use messages::sign_in::SignInRefusal;
 use serde_json::Map;
 use settings::{Replica, Settings};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
-use types::wire::directories::{DirectorySecrets, LdapFlavour, LdapSettings};
-use types::wire::sign_in::SignInRefusal;
 
 /// Most questions at once.
 const MAX_QUESTIONS: usize = 16;

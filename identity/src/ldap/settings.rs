@@ -2,6 +2,8 @@
 
 use super::dn::{Dn, is_attribute_name};
 use super::is_password;
+use messages::accounts::AccessKeySecret;
+use messages::directories::{DirectorySecrets, LdapFlavour, LdapSettings, PublicDocument};
 use reqwest::Url;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
@@ -9,8 +11,6 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use std::sync::Arc;
 use tokio_rustls::TlsConnector;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::{DirectorySecrets, LdapFlavour, LdapSettings, PublicDocument};
 
 const MAX_REPLICAS: usize = 8;
 const MAX_FILTER_BYTES: usize = 4096;

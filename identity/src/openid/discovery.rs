@@ -3,10 +3,10 @@
 use super::cached::{Cached, PAUSE};
 use super::http::{self, Response, https_address, quoted, text};
 use crate::error::IdentityError;
+use messages::accounts::AccessKeySecret;
 use reqwest::{Client, Url};
 use serde_json::Value;
 use std::sync::Arc;
-use types::wire::accounts::AccessKeySecret;
 
 pub(super) struct Discovery {
     issuer: String,

@@ -1,8 +1,8 @@
 //! Requests to a provider. Responses have a bound, and errors repeat nothing of them, since they may contain tokens.
 
-use crate::direct_client;
 use crate::error::{IdentityError, SettingsError};
 use reqwest::{Certificate, Client, RequestBuilder, StatusCode, Url};
+use rpc::direct_client;
 use serde_json::{Map, Value};
 use std::time::Duration;
 

@@ -8,11 +8,11 @@ use super::http;
 use super::keys::{Bearer, KeySource, Keys};
 use super::token::{self, VerifiedToken, claimed_issuer};
 use crate::error::{IdentityError, SettingsError};
+use messages::sign_in::SignInRefusal;
 use reqwest::Url;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
-use types::wire::sign_in::SignInRefusal;
 
 /// An identity provider that the operator trusts, as `ISSUER=PLACE`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,12 +6,12 @@ use super::http::{self, MAX_BYTES};
 use crate::error::IdentityError;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{AlgorithmFamily, DecodingKey};
+use messages::accounts::AccessKeySecret;
 use reqwest::Url;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
-use types::wire::accounts::AccessKeySecret;
 
 pub(super) struct Keys {
     source: KeySource,

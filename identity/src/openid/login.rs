@@ -15,12 +15,12 @@ use super::provider::{OpenIdProvider, audience_of, now, remove_unverified_email}
 use super::token;
 use crate::error::IdentityError::{self, Refused, Unreachable};
 use crate::person::Person;
-use std::time::Duration;
-use std::{fmt, slice};
-use types::wire::sign_in::SignInRefusal::{
+use messages::sign_in::SignInRefusal::{
     self, ExpiredToken, InvalidToken, LoginEnded, NoSuchDirectory, TooFast,
 };
-use types::wire::sign_in::{DeviceLogin, MAX_TICKET_BYTES};
+use messages::sign_in::{DeviceLogin, MAX_TICKET_BYTES};
+use std::time::Duration;
+use std::{fmt, slice};
 
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 /// The longest refresh token. A ticket is in base64, and has other fields.

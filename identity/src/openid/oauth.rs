@@ -14,16 +14,16 @@
 use super::discovery::{Discovery, missing};
 use super::http::{self, Object, Response, https_address, quoted, text};
 use crate::error::IdentityError;
+use messages::accounts::AccessKeySecret;
+use messages::directories::LoginClient;
+use messages::sign_in::DeviceLogin;
+use messages::sign_in::SignInRefusal::{LoginEnded, Pending, TooFast};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{StatusCode, Url};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::LoginClient;
-use types::wire::sign_in::DeviceLogin;
-use types::wire::sign_in::SignInRefusal::{LoginEnded, Pending, TooFast};
 
 /// The longest device code. Those of Entra have about a thousand bytes.
 pub(super) const MAX_CODE_BYTES: usize = 4096;

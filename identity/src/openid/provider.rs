@@ -10,12 +10,12 @@ use super::successors::Successors;
 use super::token::{self, CLOCK_SKEW, VerifiedToken};
 use crate::error::{DEADLINE, IdentityError, SettingsError};
 use crate::person::{Person, claim_values};
+use messages::accounts::AccessKeySecret;
+use messages::directories::{DirectorySecrets, KeySetPlace, MAX_PERSON_BYTES, OpenIdSettings};
+use messages::sign_in::SignInRefusal::{self, ExpiredToken, InvalidToken, WrongAudience};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::{DirectorySecrets, KeySetPlace, MAX_PERSON_BYTES, OpenIdSettings};
-use types::wire::sign_in::SignInRefusal::{self, ExpiredToken, InvalidToken, WrongAudience};
 
 /// The longest `sub`, which goes into a ticket. The standard allows 255 bytes, and Kubernetes exceeds that.
 const MAX_SUBJECT_BYTES: usize = 1024;

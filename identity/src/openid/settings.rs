@@ -4,10 +4,10 @@ use super::http::Object;
 use super::keys::{self, is_bearer_token};
 use crate::error::SettingsError;
 use jsonwebtoken::jwk::JwkSet;
-use serde::Deserialize;
-use types::wire::directories::{
+use messages::directories::{
     DirectorySecrets, KeySetPlace, LoginClient, OpenIdSettings, PublicDocument,
 };
+use serde::Deserialize;
 
 /// Checks all but addresses, certificates and keys, which are checked when they are parsed.
 pub(super) fn check(

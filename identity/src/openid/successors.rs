@@ -4,9 +4,9 @@
 //! the person's file, the next attempt brings the spent token, and would end the login. So the successor is kept here
 //! until it is sent itself. It is in memory only: a change of the leader in between still ends such a login.
 
+use messages::accounts::AccessKeySecret;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
-use types::wire::accounts::AccessKeySecret;
 
 /// One for each login that renews. A token has some hundred bytes.
 const MAX_KEPT: usize = 4096;

@@ -6,10 +6,10 @@ use crate::error::IdentityError;
 use crate::person::Person;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Validation, dangerous, decode, decode_header};
+use messages::sign_in::SignInRefusal::{ExpiredToken, InvalidToken};
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
-use types::wire::sign_in::SignInRefusal::{ExpiredToken, InvalidToken};
 
 /// How far the clock of a provider may differ from ours.
 pub const CLOCK_SKEW: Duration = Duration::from_secs(60);

@@ -5,17 +5,17 @@ use crate::state::{Audit, CallAudit};
 use crate::switch::{AuditSettings, FOLLOW_INTERVAL};
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
+use messages::metadata::MetadataError;
+use messages::trail::{TrailAnchor, TrailHead};
 use metadata_core::errors::unavailable;
 use metadata_core::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
-use metadata_state::apply::DAY_MS;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::tables::{CLOCK, TRAIL_ANCHORS, TRAIL_DAYS, TableKey};
 use std::sync::Arc;
 use std::time::Duration;
 use types::cluster_settings::Setting;
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{TrailAnchor, TrailHead};
+use types::lifecycle::DAY_MS;
 use types::{NodeId, codec};
 
 /// How often the end of a trail is noted, if it has grown.

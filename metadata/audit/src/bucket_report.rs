@@ -10,6 +10,11 @@ use crate::selection::RecordSelection;
 use crate::state::Audit;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use messages::metadata::MetadataError;
+use messages::trail::{
+    AuditFilter, AuditRecord, BucketReport, BucketReportPage, GapRow, HandoverPart, TrailPage,
+    TrailPiece, TrailPosition, TrailQuery, WantedRecords,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_core::peer_calls::TrailPageRequest;
 use metadata_core::rows::read_servers;
@@ -23,11 +28,6 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use types::codec::{self, DecodeError};
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{
-    AuditFilter, AuditRecord, BucketReport, BucketReportPage, GapRow, HandoverPart, TrailPage,
-    TrailPiece, TrailPosition, TrailQuery, WantedRecords,
-};
 use types::{BucketId, Label, LabelCatalogue, NodeId};
 
 /// A page ends with the frame that reaches so many records.

@@ -2,10 +2,10 @@
 
 use crate::state::Audit;
 use crate::subject::CallSubject;
+use messages::metadata::MetadataError;
 use metadata_core::NamedBucket;
 use std::collections::HashMap;
 use std::sync::Arc;
-use types::wire::metadata::MetadataError;
 use types::{BucketId, BucketName, Label};
 
 /// Finds the buckets of one call. It may have thousands of subjects, so no row is read twice.

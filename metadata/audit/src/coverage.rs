@@ -4,10 +4,10 @@
 //! records are missing, and the next record of a request closes it. When the audit is turned off while the server runs,
 //! calls under way are still recorded, so that gap lasts until the audit is turned on.
 
+use messages::metadata::WallTime;
+use messages::trail::{AuditGap, AuditRecord, GapCause};
 use serde::{Deserialize, Serialize};
 use types::NodeId;
-use types::wire::metadata::WallTime;
-use types::wire::trail::{AuditGap, AuditRecord, GapCause};
 
 pub(crate) const AUDIT_ON: &str = AuditRecord::AUDIT_ON;
 pub(crate) const AUDIT_OFF: &str = AuditRecord::AUDIT_OFF;

@@ -3,26 +3,26 @@
 
 use crate::state::Audit;
 use crate::subject::CallSubject;
+use messages::approval_calls::set_cluster_setting;
+use messages::destruction::DestructionTarget;
+use messages::destruction_calls::{cancel_destruction, destroy};
+use messages::label_calls::relabel;
+use messages::metadata::{
+    CopySource, DatasetIdentity, MetadataError, NameDataset, TransferHeader, WantedExport,
+};
+use messages::metadata_calls::{
+    begin_export, confirm_export, copy_object, copy_part, drop_dataset, name_dataset,
+    name_described_dataset, open_import, raise_label,
+};
+use messages::service::AuditRule;
+use messages::site_calls::{add_site, approve_export};
+use messages::usage::QuotaHolder;
+use messages::usage_calls::{rotate_key, set_quota};
 use metadata_state::queries::versions::find_object;
 use metadata_state::tables::DESTRUCTIONS;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use types::id::TransferId;
-use types::wire::approval_calls::set_cluster_setting;
-use types::wire::destruction::DestructionTarget;
-use types::wire::destruction_calls::{cancel_destruction, destroy};
-use types::wire::label_calls::relabel;
-use types::wire::metadata::{
-    CopySource, DatasetIdentity, MetadataError, NameDataset, TransferHeader, WantedExport,
-};
-use types::wire::metadata_calls::{
-    begin_export, confirm_export, copy_object, copy_part, drop_dataset, name_dataset,
-    name_described_dataset, open_import, raise_label,
-};
-use types::wire::service::AuditRule;
-use types::wire::site_calls::{add_site, approve_export};
-use types::wire::usage::QuotaHolder;
-use types::wire::usage_calls::{rotate_key, set_quota};
 use types::{BucketId, ClusterId, Label, codec};
 
 /// What the arguments of every [`AuditRule::BucketCommand`] have.

@@ -2,6 +2,7 @@
 
 use crate::state::{Audit, CallAudit};
 use futures::future::BoxFuture;
+use messages::trail::AuditRecord;
 use std::convert::Infallible;
 use std::error::Error;
 use std::pin::pin;
@@ -9,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use types::codec;
-use types::wire::trail::AuditRecord;
 
 /// How often a sink is asked whether its connection still works.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

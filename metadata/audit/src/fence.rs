@@ -1,9 +1,9 @@
 //! Checks the fence of a commit before its record is written, so that the answer `BucketChanged` leaves no record.
 
 use crate::state::Audit;
+use messages::metadata::{BucketFence, MetadataError};
+use messages::metadata_calls::commit_object;
 use serde::Deserialize;
-use types::wire::metadata::{BucketFence, MetadataError};
-use types::wire::metadata_calls::commit_object;
 use types::{BucketId, Label, codec};
 
 /// As much of the arguments of a commit as its fence needs.

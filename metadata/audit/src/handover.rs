@@ -8,6 +8,11 @@
 //! trail, and expire with it. A server that does not answer is removed without its trail; reports name the gap.
 
 use crate::state::{Audit, CallAudit, HandoverProgress};
+use messages::metadata::MetadataError;
+use messages::trail::{
+    AuditKind, AuditRecord, HANDOVER_UNDER_WAY, Handover, HandoverPart, TrailPage, TrailPiece,
+    TrailPosition, TrailQuery,
+};
 use metadata_core::peer_calls::{PeerPage, TRAIL_PAGE_PATH, TrailPageRequest};
 use metadata_raft::RaftNode;
 use metadata_state::tables::TRAIL_ANCHORS;
@@ -15,11 +20,6 @@ use metadata_trail::chain::TrailFrame;
 use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{
-    AuditKind, AuditRecord, HANDOVER_UNDER_WAY, Handover, HandoverPart, TrailPage, TrailPiece,
-    TrailPosition, TrailQuery,
-};
 use types::{NodeId, codec};
 
 /// How long one call copies. The caller repeats it.

@@ -14,7 +14,7 @@
 //! | `export.rs`, `stored_trails.rs` | copies outside the cluster |
 //! | `reading.rs`, `coverage.rs`, `selection.rs`, `bucket_report.rs` | verify trails, and report from them |
 //!
-//! Records and reports are messages, so they are declared in `types::wire::trail`. The program supplies the clients of
+//! Records and reports are messages, so they are declared in `messages::trail`. The program supplies the clients of
 //! syslog and S3 as an [`AuditSink`] or a `TrailStore`.
 
 mod anchors;

@@ -1,11 +1,11 @@
 //! What became of a call, read from its encoded answer.
 
+use messages::calls::response_error;
+use messages::metadata::MetadataError;
+use messages::service::AuditRule;
+use messages::trail::AuditRecord;
 use serde::Deserialize;
 use types::codec;
-use types::wire::calls::response_error;
-use types::wire::metadata::MetadataError;
-use types::wire::service::AuditRule;
-use types::wire::trail::AuditRecord;
 
 /// How the answers of calls that take two operators say that one is missing.
 #[derive(Deserialize)]
@@ -37,13 +37,13 @@ pub fn of_command(rule: AuditRule, answer: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::destruction::DestructionRequest;
+    use messages::directories::DirectoryChange;
+    use messages::labels::{LabelLoad, Relabelled};
     use serde::Serialize;
-    use types::wire::destruction::DestructionRequest;
-    use types::wire::directories::DirectoryChange;
-    use types::wire::labels::{LabelLoad, Relabelled};
 
     fn of(name: &str, answer: impl Serialize) -> String {
-        let call = types::wire::all_calls().find(|call| call.path.ends_with(&format!("/{name}")));
+        let call = messages::all_calls().find(|call| call.path.ends_with(&format!("/{name}")));
         of_command(
             call.unwrap().audit,
             &codec::encode(&Ok::<_, MetadataError>(answer)),

@@ -11,16 +11,16 @@
 mod spans;
 
 use crate::coverage::Coverage;
+use messages::admin::{ServerInfo, ServerRole};
+use messages::metadata::WallTime;
+use messages::trail::{
+    AuditGap, AuditRecord, GapCause, Handover, HandoverPart, TrailAnchor, TrailHead, TrailPage,
+    TrailPiece,
+};
 use metadata_trail::chain::{ChainBreak, ChainCheck, MAX_HANDOVERS, TrailFrame};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use types::codec::{self, DecodeError};
-use types::wire::admin::{ServerInfo, ServerRole};
-use types::wire::metadata::WallTime;
-use types::wire::trail::{
-    AuditGap, AuditRecord, GapCause, Handover, HandoverPart, TrailAnchor, TrailHead, TrailPage,
-    TrailPiece,
-};
 use types::{NodeId, id};
 
 /// Gets each record with the server that has recorded it.

@@ -19,6 +19,12 @@ use crate::outcome;
 use crate::state::{Audit, CallAudit};
 use crate::subject::{CallSubject, audit_kind, audit_rule};
 use ca::{Identity, Role};
+use messages::calls::response_error;
+use messages::find_call;
+use messages::metadata::MetadataError;
+use messages::service::AuditRule;
+use messages::sign_in::SignedIn;
+use messages::trail::{AuditKind, AuditRecord};
 use metadata_trail::{AuditTrail, TrailError};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -27,12 +33,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use types::wire::calls::response_error;
-use types::wire::find_call;
-use types::wire::metadata::MetadataError;
-use types::wire::service::AuditRule;
-use types::wire::sign_in::SignedIn;
-use types::wire::trail::{AuditKind, AuditRecord};
 use types::{ByteCount, ByteOffset, NodeId, VersionId, codec};
 
 /// Disclosures of access keys that are remembered. Then all are forgotten, and recorded again.

@@ -1,7 +1,7 @@
 //! The records of a report, and its rows.
 
+use messages::trail::{AuditKind, AuditRecord, AuditRow, merge_requests};
 use std::collections::{BTreeMap, HashMap};
-use types::wire::trail::{AuditKind, AuditRecord, AuditRow, merge_requests};
 use types::{LabelCatalogue, NodeId};
 
 /// The records that are wanted.

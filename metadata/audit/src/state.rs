@@ -1,5 +1,6 @@
 //! What a server keeps in memory for its audit.
 
+use messages::trail::TrailPosition;
 use metadata_core::Core;
 use metadata_trail::AuditTrail;
 use parking_lot::Mutex;
@@ -9,7 +10,6 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use types::NodeId;
-use types::wire::trail::TrailPosition;
 
 /// The audit of one metadata server.
 pub struct Audit {

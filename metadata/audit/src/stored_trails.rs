@@ -6,6 +6,8 @@
 use crate::export::Outage;
 use crate::state::{Audit, CallAudit};
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
+use messages::metadata::MetadataError;
+use messages::trail::{TrailPage, TrailPosition, TrailQuery};
 use metadata_core::peer_calls::{TRAIL_PATH, TrailEnd};
 use metadata_raft::RaftNode;
 use metadata_state::feature_level;
@@ -17,8 +19,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::NodeId;
 use types::cluster_settings::Setting;
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{TrailPage, TrailPosition, TrailQuery};
 
 /// Between two looks for files to move.
 const MOVE_INTERVAL: Duration = Duration::from_secs(3);

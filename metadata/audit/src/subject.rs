@@ -1,13 +1,13 @@
 //! What a call is about, read from its encoded arguments.
 
+use messages::account_calls::note_refused;
+use messages::calls::CallOrigins;
+use messages::metadata::{DatasetIdentity, MetadataError, ObjectVersion};
+use messages::origin::RequestOrigin;
+use messages::service::AuditRule;
+use messages::trail::{AuditKind, AuditRecord, RefusedRequest};
+use messages::{enrolment_calls, find_call, metadata_calls, upkeep_calls};
 use serde::Deserialize;
-use types::wire::account_calls::note_refused;
-use types::wire::calls::CallOrigins;
-use types::wire::metadata::{DatasetIdentity, MetadataError, ObjectVersion};
-use types::wire::origin::RequestOrigin;
-use types::wire::service::AuditRule;
-use types::wire::trail::{AuditKind, AuditRecord, RefusedRequest};
-use types::wire::{enrolment_calls, find_call, metadata_calls, upkeep_calls};
 use types::{BucketId, VersionId, codec};
 
 /// How the call with this path is recorded. An attempt at a call that this build does not know is recorded, too, unless
@@ -186,16 +186,19 @@ fn describe(path: &str, body: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::all_calls;
+    use messages::trail::AuditRow;
     use types::LabelCatalogue;
-    use types::wire::all_calls;
-    use types::wire::trail::AuditRow;
 
     /// Every call that is recorded can be read, and those about buckets and objects name them. Its arguments
     /// are shown in plain words.
     /// Method: the golden arguments of each call.
     #[test]
     fn records_name_what_a_call_is_about() {
-        let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../../types/tests/golden/call");
+        let golden = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../messages/tests/golden/call"
+        );
         let mut recorded = 0;
         for call in all_calls().filter(|call| call.audit != AuditRule::Routine) {
             let path = call.path;

@@ -6,14 +6,14 @@
 use crate::coverage::{AUDIT_OFF, AUDIT_ON, FIRST_START, RESTART, SWITCHED};
 use crate::state::{Audit, CallAudit};
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
+use messages::trail::{AuditKind, AuditRecord};
 use metadata_raft::RaftNode;
 use metadata_state::feature_level;
 use std::sync::Arc;
 use std::time::Duration;
 use types::cluster_settings::SettingValues;
 use types::codec;
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{AuditKind, AuditRecord};
 
 /// How often a server that gets no calls reads the cluster's settings.
 pub(crate) const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);

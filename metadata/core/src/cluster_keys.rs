@@ -3,12 +3,12 @@
 //! They are encoded by `types::codec`, and sealed by `seal::recovery`.
 
 use crate::server_secrets::AuthorityKey;
+use messages::recovery::RecoveryPublicKey;
 use seal::RingKey;
 use seal::recovery::{RecoveryError, RecoveryKey, seal_for};
 use serde::{Deserialize, Serialize};
 use types::ClusterId;
 use types::codec::{self, DecodeError};
-use types::wire::recovery::RecoveryPublicKey;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 /// What every metadata server of a cluster has, and no row contains.

@@ -1,11 +1,11 @@
 //! What callers are told when the log, a key or a row fails.
 
 use crate::keyring::KeyError;
+use messages::metadata::MetadataError;
 use metadata_raft::replicated_log::LogError;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BUCKETS;
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
 
 pub fn unavailable(error: LogError) -> MetadataError {
     MetadataError::Unavailable(error.to_string())

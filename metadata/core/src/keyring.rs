@@ -20,6 +20,7 @@ mod token_keys;
 mod trail_keys;
 
 use bytes::Bytes;
+use messages::accounts::AccessKeySecret;
 use metadata_state::feature_level;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use seal::access_key::{self, AccessKeyContext, AccountKey, PolicyContext};
@@ -27,7 +28,6 @@ use seal::{Kek, Provider, RingKey, wrap};
 use std::collections::HashMap;
 use std::sync::Arc;
 use types::id::BucketId;
-use types::wire::accounts::AccessKeySecret;
 use zeroize::Zeroizing;
 
 pub use bucket::BucketKey;

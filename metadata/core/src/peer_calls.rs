@@ -12,15 +12,15 @@
 //! | `/raft/backups` | nothing | the backups that the server has or finds off site, or why it cannot list them; from every server |
 
 use bytes::Bytes;
+use messages::certificates::KeyDigest;
+use messages::destruction::ErasedBy;
+use messages::trail::{TrailHead, TrailPage, TrailPosition, TrailQuery};
 use metadata_raft::PeerChannel;
 use seal::RingKey;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use types::codec;
 use types::id::NodeId;
-use types::wire::certificates::KeyDigest;
-use types::wire::destruction::ErasedBy;
-use types::wire::trail::{TrailHead, TrailPage, TrailPosition, TrailQuery};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 pub const RING_PATH: &str = "/raft/ring";

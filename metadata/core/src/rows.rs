@@ -1,10 +1,10 @@
 //! Small queries that several parts share.
 
+use messages::admin::ServerInfo;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{KEKS, NODES, NodeRow, TableKey};
 use types::NodeId;
 use types::id::BucketId;
-use types::wire::admin::ServerInfo;
 
 /// The existing versions of a bucket's key, in rising order.
 pub fn versions(store: &Store, bucket: BucketId) -> Result<Vec<u32>, StoreError> {

@@ -41,6 +41,9 @@ use crate::storage::snapshot::{Manifest, SnapshotError, SnapshotFile, SnapshotSt
 use disk::{DiskIo, EngineChoice};
 use folder::{is_name, prepare, sweep, unfinished};
 use futures::future::BoxFuture;
+use messages::metadata::WallTime;
+use messages::recoding::BackupSpan;
+use messages::recovery::RecoveryKeyId;
 use metadata_state::queries::recoding::first_unissued_chunk;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::restore::restored_rows::RestoreRowsError;
@@ -52,9 +55,6 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use types::wire::metadata::WallTime;
-use types::wire::recoding::BackupSpan;
-use types::wire::recovery::RecoveryKeyId;
 use types::{ByteCount, ClusterId};
 
 /// How long writing a snapshot may take. Ten million names take minutes.

@@ -10,12 +10,12 @@
 
 pub(crate) mod own_standing;
 
+use messages::row_cache::RowCacheState;
+use messages::trouble::{Complaint, Symptom, Vitals};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::NodeId;
-use types::wire::row_cache::RowCacheState;
-use types::wire::trouble::{Complaint, Symptom, Vitals};
 
 /// Wall clocks that differ by at most this much count as equal.
 const MAX_CLOCK_SKEW_MS: u64 = 10_000;

@@ -29,6 +29,7 @@ use futures::future::BoxFuture;
 use futures::stream::{BoxStream, Stream};
 use in_process::{InProcessLink, InProcessNetwork};
 use message::{AuditVerdict, DigestQuery};
+use messages::trouble::Complaint;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{
     LinearizableReadError, RPCError, RaftError, ReplicationClosed, StreamingError,
@@ -43,7 +44,6 @@ use std::future::Future;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use types::wire::trouble::Complaint;
 use types::{ClusterId, NodeId};
 use wire_client::{WireLink, WireNetwork};
 

@@ -32,6 +32,9 @@ use bytes::Bytes;
 use disk::DiskIo;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::admin::AuditReport;
+use messages::calls::Leadership;
+use messages::metadata::WallTime;
 use metadata_state::command::{MAX_COMMAND_BYTES, Proposal};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
@@ -46,9 +49,6 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use types::NodeId;
 use types::background::essential;
-use types::wire::admin::AuditReport;
-use types::wire::calls::Leadership;
-use types::wire::metadata::WallTime;
 
 /// A log that cannot be read is tried once more after this long, because a cable may have failed for a moment.
 const READ_AGAIN: Duration = Duration::from_secs(1);

@@ -5,12 +5,12 @@
 use crate::time::wall_now;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use messages::metadata::WallTime;
 use metadata_state::command::Proposal;
 use metadata_state::reply::Reply;
 use metadata_state::store::Store;
 use std::any::Any;
 use std::time::Duration;
-use types::wire::metadata::WallTime;
 
 /// Why the log did not answer. The proposal may have taken effect nevertheless.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,9 +1,9 @@
 //! Time as it is stored and sent: in whole milliseconds.
 
+use messages::metadata::WallTime;
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use types::wire::metadata::WallTime;
 
 /// A duration in milliseconds, at most `u64::MAX`.
 pub fn millis(duration: Duration) -> u64 {

@@ -1,12 +1,12 @@
 //! Limits on what a request may carry into the log.
 
+use messages::metadata::{CreateBucket, MetadataError, WrittenLocation, WrittenRun};
 use metadata_state::apply::MAX_RUNS;
 use std::collections::BTreeSet;
 use types::attributes::Attributes;
 use types::block::SEAL_OVERHEAD;
 use types::manifest::INLINE_LIMIT;
 use types::profile::MAX_SHARDS;
-use types::wire::metadata::{CreateBucket, MetadataError, WrittenLocation, WrittenRun};
 use types::{Label, codec};
 
 /// Longest inline object, as one sealed segment.

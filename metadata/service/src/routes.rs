@@ -10,10 +10,10 @@ use crate::recoder::Recoder;
 use crate::server::MetadataServer;
 use crate::transfers::Transfers;
 use crate::usage::Usage;
+use messages::metadata::{CallRepetition, CommitObject, MetadataError, WallTime};
 use metadata_audit::Audit;
 use metadata_core::Core;
 use types::attributes::WritePurpose;
-use types::wire::metadata::{CallRepetition, CommitObject, MetadataError, WallTime};
 
 /// Implements a service for [`MetadataServer`]. Each call goes to the method of its name in the part that lists it.
 macro_rules! routes {

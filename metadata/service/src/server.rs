@@ -12,13 +12,13 @@ use crate::recovery::Recovery;
 use crate::transfers::Transfers;
 use crate::usage::Usage;
 use jobs::Jobs;
+use messages::metadata::MetadataError;
 use metadata_audit::Audit;
 use metadata_core::keyring::Keyring;
 use metadata_core::{Core, ServerConfig};
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::store::{Store, StoreError};
 use std::sync::Arc;
-use types::wire::metadata::MetadataError;
 
 /// The metadata service. It has no state beside its parts.
 pub struct MetadataServer {

@@ -13,10 +13,10 @@
 
 use futures::future::join_all;
 use jobs::Turn;
+use messages::metadata::MetadataError;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use tokio::time::Instant;
 use types::BucketId;
-use types::wire::metadata::MetadataError;
 
 /// So that a large bucket does not hold up the others. A commit may wait for one command of each walk.
 const AT_ONCE: usize = 4;

@@ -23,8 +23,8 @@ mod transfers;
 mod upload;
 mod version;
 
+use messages::metadata::WallTime;
 use serde::{Deserialize, Serialize};
-use types::wire::metadata::WallTime;
 
 pub use crate::tables::{LabelWord, SealedTags};
 pub use arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};

@@ -159,7 +159,7 @@ pub const OWN_KEYS: u32 = 8;
 /// Tokens of sessions are sealed under keys of their own.
 pub const TOKEN_KEYS: u32 = 8;
 /// A commit may name the state that its bucket must have.
-pub const BUCKET_FENCES: u32 = types::wire::metadata::BucketFence::FEATURE_LEVEL;
+pub const BUCKET_FENCES: u32 = messages::metadata::BucketFence::FEATURE_LEVEL;
 /// The layout follows the cluster by itself, and drains have a last resort.
 pub const AUTOMATIC_LAYOUT: u32 = 8;
 /// Commands may share an entry of the log.
@@ -181,7 +181,7 @@ pub const EVENTS: u32 = 8;
 /// Gateways spread their reads over all metadata servers, and some of those may only read.
 pub const READERS: u32 = 8;
 /// Stored blobs may get another profile.
-pub const RECODING: u32 = types::wire::recoding::FEATURE_LEVEL;
+pub const RECODING: u32 = messages::recoding::FEATURE_LEVEL;
 /// Disks may be spinning, and objects may have a storage class.
 pub const STORAGE_CLASSES: u32 = 8;
 /// The rotation of a bucket's key records how far it has come.
@@ -193,13 +193,13 @@ pub const INTACT_KEYS: u32 = 8;
 /// A lease notes the length of its longest run.
 pub const LONGEST_RUNS: u32 = 8;
 /// Data set versions have random identities, and may have descriptions.
-pub const DESCRIPTIONS: u32 = types::wire::metadata::DatasetDescription::FEATURE_LEVEL;
+pub const DESCRIPTIONS: u32 = messages::metadata::DatasetDescription::FEATURE_LEVEL;
 /// Objects keep what their uploaders declare, and are listed with their digests.
-pub const DIGESTS: u32 = types::wire::metadata::DigestPage::FEATURE_LEVEL;
+pub const DIGESTS: u32 = messages::metadata::DigestPage::FEATURE_LEVEL;
 /// Changes are indexed; there may be sites, transfers, mirrors and erased records.
-pub const TRANSFERS: u32 = types::wire::metadata::TRANSFER_LEVEL;
+pub const TRANSFERS: u32 = messages::metadata::TRANSFER_LEVEL;
 /// Erasures name exact object versions, and sites answer requests to erase.
-pub const EXACT_ERASURES: u32 = types::wire::metadata::EXACT_ERASURE_LEVEL;
+pub const EXACT_ERASURES: u32 = messages::metadata::EXACT_ERASURE_LEVEL;
 /// Mirrors do not go back unasked, and keep all replaced objects. Replication may leave objects out.
 pub const GUARDED_MIRRORS: u32 = 9;
 /// It is recorded when disks and servers were away, so that those that flap are found.

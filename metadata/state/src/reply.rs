@@ -4,19 +4,19 @@
 //! Replies to numbered requests are stored until their session confirms them, so their encoding has to stay stable, as
 //! that of commands.
 
+use messages::accounts::{AccessKeyInfo, User};
+use messages::admin::ServerRole;
+use messages::labels::MAX_REASON;
+use messages::metadata::{
+    Bucket, Dataset, DeletedObject, MetadataError, ObjectVersion, Session, WallTime, WriteLease,
+};
+use messages::policies::PolicyRefusal;
+use messages::usage::{ExceededQuota, Quota};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use types::Label;
 use types::id::{ChunkId, DiskId, NodeId};
 use types::placement::Epoch;
-use types::wire::accounts::{AccessKeyInfo, User};
-use types::wire::admin::ServerRole;
-use types::wire::labels::MAX_REASON;
-use types::wire::metadata::{
-    Bucket, Dataset, DeletedObject, MetadataError, ObjectVersion, Session, WallTime, WriteLease,
-};
-use types::wire::policies::PolicyRefusal;
-use types::wire::usage::{ExceededQuota, Quota};
 
 /// How often a bucket may get another label.
 pub const MAX_EARLIER_LABELS: usize = 100;
@@ -295,7 +295,7 @@ pub enum Refusal {
     /// The downtime is too short or too long, or its reason is missing or too long.
     #[error(
         "a minute to 30 days can be added at once, for a reason in one line of at most {} bytes",
-        types::wire::downtime::MAX_REASON
+        messages::downtime::MAX_REASON
     )]
     BadDowntime,
     /// The proposal never existed, was replaced, or has expired.
@@ -375,7 +375,7 @@ pub enum Refusal {
     /// It has no reason, or its waiting time is too long.
     #[error(
         "a destruction needs a reason in one line of at most {} bytes, and begins within 30 days",
-        types::wire::destruction::MAX_REASON
+        messages::destruction::MAX_REASON
     )]
     BadDestruction,
     /// Rows are left under an earlier ring key.
@@ -396,7 +396,7 @@ pub enum Refusal {
     BadServerName,
     #[error("there is no such setting, or it cannot have this value")]
     BadClusterSetting,
-    #[error("{}", types::wire::shares::ShareOutOfRange)]
+    #[error("{}", messages::shares::ShareOutOfRange)]
     BadShare,
     /// There are too many names of labels, those included that numbers in use had before.
     #[error("there are too many names of labels, or too many names in use were changed")]

@@ -20,12 +20,12 @@ use crate::trace;
 use bytes::Bytes;
 use ca::{Credentials, Identity};
 use hyper::StatusCode;
+use messages::trouble::Complaint;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
-use types::wire::trouble::Complaint;
 
 /// Limits of a pool. The defaults are for production.
 #[derive(Clone, Debug)]

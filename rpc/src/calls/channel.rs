@@ -23,6 +23,7 @@ use futures::future::{BoxFuture, Shared};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::{Method, Request, StatusCode};
+use messages::trouble::Complaint;
 use parking_lot::Mutex;
 use std::io;
 use std::pin::pin;
@@ -30,7 +31,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument, Span};
-use types::wire::trouble::Complaint;
 
 /// How long connecting may take, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

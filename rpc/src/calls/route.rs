@@ -4,12 +4,12 @@ use crate::calls::channel::Channel;
 use crate::connection::dial::{Dialer, Stream};
 use crate::connection::socket::{ResendMeter, Segments, SocketOptions};
 use futures::future::select_ok;
+use messages::trouble::Symptom;
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use types::wire::trouble::Symptom;
 
 /// So many servers are asked at once. The first connection counts.
 const RELAYS_TRIED: usize = 3;

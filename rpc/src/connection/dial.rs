@@ -7,6 +7,7 @@ use crate::connection::side_protocols::{self, ALPN_RELAY, MAX_ECHO_ROUNDS};
 use crate::connection::socket::{ResendMeter, Segments, SocketOptions};
 use ca::{Credentials, Identity};
 use futures::future::BoxFuture;
+use messages::trouble::{Complaint, Symptom};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::{Arc, Weak};
@@ -15,7 +16,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use types::NodeId;
-use types::wire::trouble::{Complaint, Symptom};
 
 const ECHO_TIMEOUT: Duration = Duration::from_secs(1);
 

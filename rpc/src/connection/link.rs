@@ -7,9 +7,9 @@
 //!
 //! So a link without trouble is never probed, and a server that is only busy is probed rarely.
 
+use messages::trouble::Symptom;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::trouble::Symptom;
 
 /// TCP sends a lost segment again after 200 ms at the earliest, unless later ones follow it.
 pub(crate) const SLOW_AFTER: Duration = Duration::from_millis(150);

@@ -11,11 +11,11 @@
 use crate::connection::addresses::TransportStream;
 use crate::connection::throughput::{MinThroughput, StallGuard};
 use futures::future::BoxFuture;
+use messages::trouble::JUMBO_FRAME_BYTES;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, split};
 use tokio::time::timeout;
-use types::wire::trouble::JUMBO_FRAME_BYTES;
 use types::{ByteCount, NodeId};
 
 pub(super) const ALPN_ECHO: &[u8] = b"strongroom-echo";

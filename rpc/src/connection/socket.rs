@@ -1,12 +1,12 @@
 //! TCP sockets with small segments, and the kernel's count of segments that it had to send again.
 
+use messages::trouble::Symptom;
 use socket2::SockRef;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::sync::{Arc, OnceLock};
 use tokio::net::{TcpSocket, TcpStream};
-use types::wire::trouble::Symptom;
 
 /// With its headers, such a segment fits into the smallest frame that IPv6 allows.
 const SMALL_SEGMENT_BYTES: u32 = 1200;

@@ -4,6 +4,7 @@ use super::{CLUSTER, SERVER, World};
 use ca::{Identity, Role};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::trouble::Symptom;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -13,7 +14,6 @@ use strongroom_rpc::{
     TransportStream, empty_body,
 };
 use tokio::time::{sleep, timeout};
-use types::wire::trouble::Symptom;
 use types::{HostAddress, NodeId};
 
 const RELAY: NodeId = NodeId::new(5);

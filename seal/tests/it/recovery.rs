@@ -1,11 +1,11 @@
 //! What is sealed for a recovery key, and the settings in a backup.
 
 use crate::damaged;
+use messages::recovery::RecoveryPublicKey;
 use seal::RingKey;
 use seal::recovery::{RecoveryError, RecoveryKey, seal_for};
 use seal::wrap::{unwrap_settings, wrap_settings};
 use types::ClusterId;
-use types::wire::recovery::RecoveryPublicKey;
 
 const CLUSTER: ClusterId = ClusterId::new([3; 16]);
 const OTHER: ClusterId = ClusterId::new([4; 16]);

@@ -5,12 +5,12 @@ use crate::format::stamp::{self, FolderContent};
 use crate::volumes::plan::{AccessMode, VolumeLimits};
 use crate::volumes::recovery;
 use crate::volumes::store::VolumeStore;
+use messages::inventory::{DiskInventory, SlotInventory};
+use messages::shard_store::ReadError;
 use std::io;
 use std::path::Path;
 use types::DiskId;
 use types::placement::Slot;
-use types::wire::inventory::{DiskInventory, SlotInventory};
-use types::wire::shard_store::ReadError;
 
 /// A running server may remove a volume between the listing and the read.
 const ATTEMPTS: usize = 3;

@@ -13,6 +13,7 @@ use crate::volumes::damage::OpenError;
 use crate::volumes::plan::{AcknowledgedEnd, VolumeLimits};
 use disk::{DiskIo, EngineChoice};
 use futures::future::join_all;
+use messages::shard_store::{DiskReport, DiskState};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeSet;
 use std::io;
@@ -25,7 +26,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use types::background::essential;
 use types::placement::GroupTable;
-use types::wire::shard_store::{DiskReport, DiskState};
 use types::{ClusterId, DiskId, NodeId};
 
 /// Time between attempts to open a folder that is still in use.

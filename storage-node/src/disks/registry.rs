@@ -10,15 +10,15 @@ use crate::disks::open_disk::{DiskHandle, OpenDisk};
 use crate::volumes::error::DiskError;
 use crate::volumes::plan::AcknowledgedEnd;
 use disk::DiskIo;
+use messages::redundancy::DiskContent;
+use messages::shard_store::{DiskReport, DiskState};
+use messages::upkeep::DiskCapacityReport;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::DiskId;
-use types::wire::redundancy::DiskContent;
-use types::wire::shard_store::{DiskReport, DiskState};
-use types::wire::upkeep::DiskCapacityReport;
 
 pub(crate) struct DiskLocation {
     pub(crate) source: DiskSource,

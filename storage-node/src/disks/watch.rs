@@ -23,12 +23,12 @@ use crate::format::stamp;
 use crate::volumes::error::DiskError;
 use disk::descriptors;
 use futures::future::join_all;
+use messages::trouble::DiskWriteTime;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use types::background::essential;
-use types::wire::trouble::DiskWriteTime;
 use types::{ClusterId, DiskId};
 
 /// The task that checks the disks. It ends when this is dropped.

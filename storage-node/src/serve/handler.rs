@@ -13,6 +13,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use messages::ShardStore;
+use messages::checkup::{DiskProbes, PROBE_BYTES};
+use messages::disk_copy;
+use messages::shard_http::{self, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
+use messages::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use rpc::bulk::{BulkLimits, ReadBodyError, declared_length, next_piece, read_body};
 use rpc::{CallResponse, Method, MinThroughput, Request, Service, StatusCode, make_response};
 use serde::Serialize;
@@ -21,11 +26,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use types::block::FRAMED_BLOCK_BYTES;
-use types::wire::ShardStore;
-use types::wire::checkup::{DiskProbes, PROBE_BYTES};
-use types::wire::disk_copy;
-use types::wire::shard_http::{self, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
-use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, ShardKey, codec};
 
 pub(super) struct RequestHandler {

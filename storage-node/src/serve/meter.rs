@@ -9,10 +9,10 @@
 //! ```
 
 use hyper::body::Body;
+use messages::shard_http::Resource;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use rpc::{CallResponse, Method, StatusCode};
 use std::time::Instant;
-use types::wire::shard_http::Resource;
 
 /// The metrics are looked up once: looking one up by its labels costs more than counting.
 pub(super) struct ServiceMeters([CallMeter; 6]);

@@ -20,6 +20,7 @@ mod meter;
 use ca::{Credentials, Role};
 use handler::RequestHandler;
 use machine::Machine;
+use messages::{ScrubService, ShardStore};
 use rpc::Service;
 use rpc::bulk::{BulkLimits, BulkListener, WithLinkSpeed};
 use std::io;
@@ -29,7 +30,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::ByteCount;
 use types::size::MIB;
-use types::wire::{ScrubService, ShardStore};
 
 /// Roles that may connect: gateways, and other storage servers, which read the shards from which they rebuild others.
 pub const SHARD_CLIENT_ROLES: &[Role] = &[Role::Gateway, Role::Storage];

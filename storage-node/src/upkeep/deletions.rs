@@ -4,11 +4,11 @@ use super::{UpkeepWorker, none_if_removed};
 use crate::disks::open_disk::queue::DeleteError;
 use crate::volumes::plan::DeletedShards;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
+use messages::upkeep::{DeleteTask, RunSlot};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use types::DiskId;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::{DeleteTask, RunSlot};
 
 pub(super) struct Deletions;
 

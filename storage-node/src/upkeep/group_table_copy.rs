@@ -9,14 +9,14 @@
 
 use super::UpkeepWorker;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
+use messages::metadata::MetadataError;
+use messages::upkeep::SealedAccess;
 use std::error::Error;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::GroupTable;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::SealedAccess;
 
 /// Time between copies while slots move.
 const COPY_INTERVAL: Duration = Duration::from_secs(5);

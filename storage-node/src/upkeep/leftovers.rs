@@ -11,9 +11,9 @@ use super::repair::peers::Presence;
 use crate::upkeep::reconcile::compare::contains;
 use futures::StreamExt;
 use futures::future::join_all;
+use messages::healing::SoleCopy;
+use messages::upkeep::{ChunkCoverage, CoveredRun};
 use types::placement::{Group, Slot};
-use types::wire::healing::SoleCopy;
-use types::wire::upkeep::{ChunkCoverage, CoveredRun};
 use types::{ChunkId, DiskId};
 
 /// Shards that are deleted in one piece of work.
@@ -189,8 +189,8 @@ fn run_of(covered: &ChunkCoverage, chunk: ChunkId) -> Option<&CoveredRun> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::upkeep::ChunkRange;
     use types::Epoch;
-    use types::wire::upkeep::ChunkRange;
 
     /// A shard that was left behind is needed while its run lacks any shard, it may be committed, or deletions are held.
     #[test]

@@ -15,6 +15,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::ShardStore;
+use messages::metadata::MetadataError;
+use messages::upkeep::{ChunkCoverage, CoveredRun, MAX_TASKS, MoveTask, RepairTask, RunSlot};
 use parking_lot::Mutex;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,9 +28,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::GroupTable;
 use types::placement::{Group, Slot};
-use types::wire::ShardStore;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::{ChunkCoverage, CoveredRun, MAX_TASKS, MoveTask, RepairTask, RunSlot};
 use types::{ChunkId, DiskId, Epoch, GroupId, ShardKey};
 
 /// How often each disk asks for slots, even if there are none: disks that do not ask get none.

@@ -6,17 +6,17 @@
 use super::recent_rate::RecentRate;
 use super::{POLL_INTERVAL, UpkeepWorker, serves};
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::ShardStore;
+use messages::healing::{DiskProgress, RepairPace, SoleCopy};
+use messages::metadata::MetadataError;
+use messages::shard_store::DiskReport;
+use messages::upkeep::MAX_TASKS;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
-use types::wire::ShardStore;
-use types::wire::healing::{DiskProgress, RepairPace, SoleCopy};
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::DiskReport;
-use types::wire::upkeep::MAX_TASKS;
 use types::{ByteCount, DiskId, GroupId};
 
 /// Shards that are rebuilt or copied for one disk at once, while there are no client requests. One sync covers several.

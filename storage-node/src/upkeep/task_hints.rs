@@ -1,9 +1,9 @@
 //! Whether it is worth asking for the tasks of each disk. In an idle cluster, a server only asks for the news.
 
+use messages::upkeep_news::WaitingTasks;
 use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::upkeep_news::WaitingTasks;
 
 /// Disks ask this often whatever the news say, so that a wrong hint only delays a task.
 const ASK_ANYWAY: Duration = Duration::from_secs(30);

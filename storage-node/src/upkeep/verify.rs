@@ -5,10 +5,10 @@ use super::reconcile::ReconcileError;
 use super::reconcile::compare::contains;
 use crate::node::Node;
 use futures::StreamExt;
+use messages::shard_store::ReadError;
 use std::time::Duration;
 use tokio::time::sleep;
 use types::placement::Slot;
-use types::wire::shard_store::ReadError;
 use types::{DiskId, ShardKey};
 
 /// Shards that are read at once while there are no client requests.

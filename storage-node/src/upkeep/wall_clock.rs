@@ -1,8 +1,8 @@
 //! Wall time, for periods of days that continue while the process does not run.
 
+use messages::metadata::WallTime;
 use std::time::SystemTime;
 use tokio::time::Instant;
-use types::wire::metadata::WallTime;
 
 /// A clock that tells wall time. It reads the machine's clock once, and then follows the runtime's own. So
 /// nobody changes the length of a period by setting the machine's clock.

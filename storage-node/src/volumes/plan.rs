@@ -6,7 +6,7 @@ use crate::format::tombstone::{Tombstone, TombstoneRecord};
 use crate::format::volume::VolumeId;
 use crate::volumes::index::RecordLocation;
 use disk::Buffer;
-use types::wire::shard_store::{PutError, PutShard};
+use messages::shard_store::{PutError, PutShard};
 use types::{ByteCount, ByteOffset, size};
 
 /// Sizes of volumes and batches.

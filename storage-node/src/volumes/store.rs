@@ -29,7 +29,7 @@ use crate::volumes::plan::{AcknowledgedEnd, OpenVolume};
 pub use crate::volumes::plan::{
     Action, Batch, DeletedShards, RequestDecision, ShardWrite, VolumeLimits, WriteRequest,
 };
-use types::wire::shard_store::PutError;
+use messages::shard_store::PutError;
 use types::{ByteCount, ByteOffset, DiskId, ShardKey};
 
 /// The decisions and the state of one disk.

@@ -4,13 +4,13 @@ use crate::world::{
     CLUSTER, DISK, NODE, SMALL, delete, learn, node, read_all, run, shard, stamped,
 };
 use futures::future::{join, join_all};
+use messages::ShardStore;
+use messages::shard_store::ReadError;
 use std::sync::Arc;
 use strongroom_storage_node::{
     DeleteError, DeletedShards, DiskDevice, InventoryEntry, Node, VolumeLimits, WatchConfig,
 };
 use types::placement::Slot;
-use types::wire::ShardStore;
-use types::wire::shard_store::ReadError;
 use types::{ByteCount, ChunkId, DiskId, Epoch, GroupId};
 
 /// Deleted shards are gone at once, and stay so after kills and power cuts. All others are still there. A

@@ -2,6 +2,8 @@
 
 use crate::world::{CLUSTER, NODE, read_all, run, shard};
 use disk::EngineChoice;
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use strongroom_storage_node::stamp::{self, FolderContent};
@@ -10,8 +12,6 @@ use strongroom_storage_node::{
 };
 use tempfile::TempDir;
 use types::DiskId;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutError};
 
 pub(crate) fn id(n: u64) -> DiskId {
     DiskId::new(100 + n)

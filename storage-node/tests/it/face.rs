@@ -3,13 +3,13 @@
 use crate::world::{CLUSTER, NODE};
 use ca::{Authority, Credentials, Identity, Role};
 use client::RemoteStorageNode;
+use messages::{ScrubService, ShardStore};
 use rpc::bulk::PoolLimits;
 use rpc::{AddressBook, AddressResolver};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Deref;
 use std::sync::Arc;
 use strongroom_storage_node::{ExtraServices, Node, ServeLimits, ShardServer};
-use types::wire::{ScrubService, ShardStore};
 use types::{ClusterId, NodeId};
 
 pub(crate) const GATEWAY: NodeId = NodeId::new(40);

@@ -4,13 +4,13 @@ use crate::world::{DISK, SMALL, node, read_all, run, shard, stamped};
 use disk::sim::{Call, CallOutcome, Operation, SimDisk};
 use futures::FutureExt;
 use futures::future::{join, join_all};
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutError, PutShard, ReadError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use strongroom_storage_node::volume::VolumeId;
 use strongroom_storage_node::{Damage, Node, VolumeLimits};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutError, PutShard, ReadError};
 use types::{ByteCount, ByteOffset};
 
 /// Everything that a test stores fits into one volume.

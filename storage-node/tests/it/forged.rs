@@ -6,11 +6,11 @@ use crate::world::{
 };
 use disk::BLOCK;
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{PutError, PutShard, ReadShard};
 use strongroom_storage_node::tombstone::{Tombstone, TombstoneRecord};
 use strongroom_storage_node::volume::VolumeId;
 use types::shard::ShardDigest;
-use types::wire::ShardStore;
-use types::wire::shard_store::{PutError, PutShard, ReadShard};
 use types::{ByteOffset, ChunkId, GroupId, block};
 
 /// Offset in the payload at which the volume's second block begins.

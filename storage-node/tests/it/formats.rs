@@ -5,6 +5,8 @@
 use crate::world::{CLUSTER, DISK, NODE, SMALL, delete, node, read_all, run, shard};
 use disk::sim::SimDisk;
 use disk::{Buffer, DiskIo};
+use messages::ShardStore;
+use messages::metadata::WallTime;
 use std::path::Path;
 use std::time::Duration;
 use strongroom_storage_node::footer::{self, EntryKind, FooterEntry, FooterError};
@@ -15,8 +17,6 @@ use strongroom_storage_node::upkeep::bookmark::{ScrubBookmark, ScrubPhase};
 use strongroom_storage_node::upkeep::limiter::OrphanLimiter;
 use strongroom_storage_node::volume::VolumeId;
 use strongroom_storage_node::volume_list::{VolumeList, VolumeListError};
-use types::wire::ShardStore;
-use types::wire::metadata::WallTime;
 use types::{ByteCount, ByteOffset, ChunkId, DiskId, Epoch, GroupId, ShardKey};
 
 const VOLUME: VolumeId = VolumeId(9);

@@ -8,6 +8,8 @@ use crate::world::{CLUSTER, DISK, NODE, delete, learn, node, read_all, run, shar
 use disk::EngineChoice;
 use disk::sim::SimDisk;
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutError, PutShard};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -15,8 +17,6 @@ use strongroom_storage_node::{
     DiskFolder, Node, NodeConfig, Stamp, VolumeLimits, WatchConfig, record, stamp,
 };
 use types::ByteCount;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutError, PutShard};
 
 /// How long it may take until the space is back.
 const PATIENCE: Duration = Duration::from_secs(180);

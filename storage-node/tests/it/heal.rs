@@ -2,8 +2,8 @@
 
 use crate::world::{DISK, SMALL, delete, node, read_all, run, shard, stamped};
 use disk::sim::{CallOutcome, Operation};
-use types::wire::ShardStore;
-use types::wire::shard_store::{PutError, PutShard, ReadError};
+use messages::ShardStore;
+use messages::shard_store::{PutError, PutShard, ReadError};
 use types::{ByteOffset, ShardKey};
 
 /// Offsets in the first record of the first volume where a byte is changed.

@@ -6,6 +6,9 @@ use crate::upkeep::{GROUP, SHARDS, World, disk, key};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
+use messages::healing::SoleCopy;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::{ShardStore, UpkeepService};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_storage_node::upkeep::BackgroundShardStore;
@@ -13,9 +16,6 @@ use tokio::time::{Instant, sleep};
 use types::placement::{Epoch, Slot};
 use types::shard::ChunkDescription;
 use types::size::MIB;
-use types::wire::healing::SoleCopy;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use types::wire::{ShardStore, UpkeepService};
 use types::{ByteCount, ChunkId, DiskId, ShardKey};
 
 /// Some disks never answer.
@@ -135,7 +135,7 @@ async fn moves_and_repairs_obey_the_pace() {
     sleep(Duration::from_secs(30)).await;
     assert_eq!(worker.totals().shards, 0);
 
-    let pace = types::wire::healing::RepairPace {
+    let pace = messages::healing::RepairPace {
         paused: false,
         limit: Some(ByteCount::new(MIB)),
     };

@@ -3,11 +3,9 @@
 use crate::upkeep::{SHARDS, World, disk, key};
 use crate::world;
 use bytes::Bytes;
+use messages::ShardStore;
+use messages::disk_copy::{CopyAnswer, CopyCall, CopyEpoch, CopyError, CopyFileKind, CopyFileName};
 use types::ByteOffset;
-use types::wire::ShardStore;
-use types::wire::disk_copy::{
-    CopyAnswer, CopyCall, CopyEpoch, CopyError, CopyFileKind, CopyFileName,
-};
 
 fn file(incarnation: u8, entry: u64) -> (CopyFileName, Bytes) {
     let (epoch, content) = (CopyEpoch { incarnation, entry }, Bytes::from(vec![7; 5000]));

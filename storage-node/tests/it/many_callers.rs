@@ -5,12 +5,12 @@ use crate::wire::{Fake, blocks};
 use crate::world::{CLUSTER, DISK, run, shard};
 use ca::Role;
 use futures::future::join_all;
+use messages::ShardStore;
 use rpc::bulk::{BulkLimits, PoolLimits};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_storage_node::ServeLimits;
 use tokio::runtime::Builder;
-use types::wire::ShardStore;
 use types::{ByteCount, NodeId};
 
 /// Each gateway sends two bursts of 128 requests, half of them uploads of `bytes`. The gateways share one thread, and the

@@ -20,14 +20,14 @@ use crate::upkeep::{World, disk, key};
 use crate::world::{DISK, SMALL, delete, learn, read_all, run, shard, stamped};
 use disk::DiskIo;
 use disk::sim::{Call, CallOutcome, Operation, SimDisk};
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutError, PutShard, ReadError, ReadShard};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use strongroom_storage_node::{DiskDevice, Node, WatchConfig};
 use tokio::time::sleep;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutError, PutShard, ReadError, ReadShard};
 
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;

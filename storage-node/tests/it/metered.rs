@@ -5,13 +5,13 @@ use crate::scrubs::NoShards;
 use crate::wire::{Fake, blocks, body_length, eventually, say, short};
 use crate::world::{CLUSTER, DISK, run, shard};
 use ca::Role;
+use messages::ShardStore;
+use messages::shard_store::{PutError, ReadError};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use rpc::bulk::PoolLimits;
 use std::sync::Arc;
 use types::NodeId;
 use types::block::FRAMED_BLOCK_BYTES;
-use types::wire::ShardStore;
-use types::wire::shard_store::{PutError, ReadError};
 
 /// The value of one sample.
 fn value(handle: &PrometheusHandle, series: &str) -> u64 {

@@ -4,9 +4,9 @@ use crate::upkeep::{World, disk, key};
 use disk::sim::SimDisk;
 use disk::{BLOCK, Buffer, DiskIo as _};
 use futures::future::join_all;
+use messages::ScrubService;
 use std::collections::BTreeSet;
 use strongroom_storage_node::record;
-use types::wire::ScrubService;
 use types::{ByteCount, ByteOffset, ShardKey};
 
 const VOLUME: &str = "volume-00000001";

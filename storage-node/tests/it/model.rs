@@ -3,6 +3,8 @@
 use crate::world::{DISK, SMALL, delete, node, read_all, run, seeds, shard, stamped};
 use disk::sim::SimDisk;
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{PutError, PutShard, ReadError};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use std::collections::HashMap;
@@ -11,8 +13,6 @@ use strongroom_storage_node::store::{
     Action, RequestDecision, VolumeLimits, VolumeStore, WriteRequest,
 };
 use strongroom_storage_node::volume::VolumeId;
-use types::wire::ShardStore;
-use types::wire::shard_store::{PutError, PutShard, ReadError};
 use types::{ByteCount, ByteOffset, ShardKey};
 
 #[derive(Clone, Debug)]

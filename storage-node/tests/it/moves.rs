@@ -2,6 +2,9 @@
 
 use crate::upkeep::{GROUP, SHARDS, World, disk, key};
 use bytes::Bytes;
+use messages::ShardStore;
+use messages::shard_store::{ReadError, ReadShard};
+use messages::upkeep::{MoveTask, SealedAccess};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,9 +13,6 @@ use std::time::Duration;
 use strongroom_storage_node::upkeep::{GroupTableCopyStore, UpkeepConfig};
 use strongroom_storage_node::volume::VolumeId;
 use types::placement::{Epoch, GroupMember, GroupState, GroupTable, Slot, SlotMove};
-use types::wire::ShardStore;
-use types::wire::shard_store::{ReadError, ReadShard};
-use types::wire::upkeep::{MoveTask, SealedAccess};
 use types::{ByteOffset, DiskId, block};
 
 pub(crate) const SLOT: u8 = 2;

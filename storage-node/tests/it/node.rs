@@ -4,14 +4,14 @@ use crate::face::Way;
 use crate::world::{CLUSTER, NODE, read_all, run, shard};
 use disk::EngineChoice;
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutError, PutShard, ReadError, ReadShard};
 use std::path::Path;
 use strongroom_storage_node::{
     DiskFolder, Node, NodeConfig, Stamp, VolumeLimits, WatchConfig, stamp,
 };
 use tempfile::TempDir;
 use types::placement::{Group, GroupState, GroupTable};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutError, PutShard, ReadError, ReadShard};
 use types::{ByteCount, ClusterId, DiskId, Epoch, NodeId, block};
 
 fn folders(count: u64) -> Vec<TempDir> {

@@ -6,14 +6,14 @@ use crate::upkeep::{World, disk};
 use crate::world::shard;
 use disk::sim::SimDisk;
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::upkeep::{ChunkRange, CoveredRun};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_storage_node::upkeep::limiter::MIN_DAILY_LIMIT;
 use strongroom_storage_node::upkeep::{OrphanHandling, ReleaseError, UpkeepWorker};
 use tokio::time::sleep;
 use types::ChunkId;
-use types::wire::ShardStore;
-use types::wire::upkeep::{ChunkRange, CoveredRun};
 
 /// More than half of the daily limit.
 const MANY: u64 = MIN_DAILY_LIMIT / 2 + 1;

@@ -2,9 +2,9 @@
 
 use crate::scrub::{HOUR, Visits, filled, hourly, of, records};
 use crate::upkeep::{World, disk};
+use messages::ScrubService;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use types::wire::ScrubService;
 
 /// No shard waits longer than a period, wherever it is stored and whatever operators request. Method: store a
 /// shard right behind the scrub's position, start a hurried round later, and record all reads.

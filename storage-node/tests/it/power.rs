@@ -3,12 +3,12 @@
 use crate::world::{DISK, Named, SMALL, node, read_all, run, seeds, shard, stamped};
 use disk::sim::SimDisk;
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutShard, ReadError};
 use std::sync::LazyLock;
 use strongroom_storage_node::volume::VolumeId;
 use strongroom_storage_node::{Damage, Node, VolumeLimits};
 use types::ByteCount;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutShard, ReadError};
 
 /// Crashes that are tried after each cut. `cargo xtask test --all` tries 300.
 const SEEDS: u64 = 60;

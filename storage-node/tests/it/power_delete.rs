@@ -7,14 +7,14 @@ use crate::world::{
 };
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutError, PutShard, ReadError};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, LazyLock, Mutex};
 use strongroom_storage_node::{Damage, Node};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutError, PutShard, ReadError};
 
 /// Crashes that are tried after each cut. `cargo xtask soak disk` tries more.
 const SEEDS: u64 = 40;

@@ -4,8 +4,8 @@ use crate::upkeep::{World, disk};
 use bytes::Bytes;
 use disk::DiskIo as _;
 use disk::sim::{CallOutcome, Operation};
-use types::wire::ShardStore;
-use types::wire::checkup::{DiskProbes, PROBE_BYTES};
+use messages::ShardStore;
+use messages::checkup::{DiskProbes, PROBE_BYTES};
 
 /// A probe reaches the device, stores no shard, and puts no file into a folder that was emptied.
 #[tokio::test(start_paused = true)]

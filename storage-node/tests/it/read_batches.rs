@@ -8,14 +8,14 @@ use ca::{PeerCertificate, Role};
 use client::RemoteStorageNode;
 use futures::future::{BoxFuture, join_all, pending, ready};
 use futures::{FutureExt, StreamExt};
+use messages::ShardStore;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use rpc::bulk::{BulkLimits, BulkListener, PoolLimits};
 use rpc::{AddressBook, CallResponse, Method, Request, Service, StatusCode, make_response};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use strongroom_storage_node::ServeLimits;
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, ShardKey, codec};
 
 /// Block 0 never comes, block 1 is missing, and each other one is its number.

@@ -3,13 +3,13 @@
 use crate::upkeep::{SHARDS, World, disk, key};
 use crate::world::{CLUSTER, DISK, NODE, SMALL, delete, learn, read_all, run, shard, stamped};
 use disk::sim::{CallOutcome, Operation, SimDisk};
+use messages::ShardStore;
+use messages::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
+use messages::upkeep::MoveTask;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use strongroom_storage_node::{DeleteError, DiskDevice, Node, WatchConfig};
 use types::placement::{GroupState, Slot, SlotMove};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
-use types::wire::upkeep::MoveTask;
 use types::{ByteCount, GroupId};
 
 const EIO: i32 = 5;

@@ -3,9 +3,9 @@
 use crate::world::{DISK, SMALL, delete, node, read_all, run, shard, stamped, used, volumes};
 use disk::sim::{CallOutcome, Operation};
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{DiskState, ReadError};
 use strongroom_storage_node::{Node, VolumeLimits};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, ReadError};
 use types::{ByteCount, ByteOffset};
 
 /// A volume has about twenty records of two blocks.

@@ -2,8 +2,8 @@
 
 use crate::upkeep::{World, disk, key};
 use crate::world::shard;
-use types::wire::shard_store::{PutError, PutShard};
-use types::wire::{ShardStore, UpkeepService};
+use messages::shard_store::{PutError, PutShard};
+use messages::{ShardStore, UpkeepService};
 use types::{ByteCount, DiskId};
 
 /// A disk that refuses every new shard still gets those that acknowledged chunks lack.

@@ -4,15 +4,15 @@
 use crate::upkeep::{GROUP, SHARDS, World, disk, key};
 use disk::sim::{Call, CallOutcome, Operation, SimDisk};
 use disk::{BLOCK, Buffer, DiskIo as _};
+use messages::metadata::WallTime;
+use messages::scrub::{DiskScrubStatus, ScrubNews, ScrubState};
+use messages::{ScrubService, ShardStore};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use strongroom_storage_node::upkeep::{UpkeepConfig, UpkeepWorker, WallClock};
 use tokio::time::{Instant, sleep};
 use types::placement::{Epoch, Slot};
-use types::wire::metadata::WallTime;
-use types::wire::scrub::{DiskScrubStatus, ScrubNews, ScrubState};
-use types::wire::{ScrubService, ShardStore};
 use types::{ByteOffset, ChunkId};
 
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);

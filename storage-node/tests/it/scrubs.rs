@@ -7,16 +7,16 @@ use crate::world::{CLUSTER, DISK, NODE, run};
 use client::{BeginScrubError, ScrubReport, StorageNodes, UnresponsiveNode};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::calls::RemoteServices;
+use messages::metadata::WallTime;
+use messages::scrub::{DiskScrubStatus, ScrubError, ScrubState};
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::{ScrubService, ShardStore};
 use rpc::bulk::PoolLimits;
 use rpc::{AddressBook, AddressResolver};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
-use types::wire::calls::RemoteServices;
-use types::wire::metadata::WallTime;
-use types::wire::scrub::{DiskScrubStatus, ScrubError, ScrubState};
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use types::wire::{ScrubService, ShardStore};
 use types::{DiskId, NodeId, ShardKey};
 
 /// A call to a storage server that does not answer ends after three seconds.

@@ -2,9 +2,9 @@
 
 use crate::world::{DISK, SMALL, delete, node, read_all, run, shard, stamped, used, volumes};
 use disk::sim::{CallOutcome, Operation, SimDisk};
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutError, ReadError};
 use strongroom_storage_node::{Damage, Node, VolumeLimits};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutError, ReadError};
 use types::{ByteCount, ByteOffset};
 
 async fn fill(node: &Node, chunks: std::ops::Range<u64>) {

@@ -8,6 +8,14 @@ use disk::sim::{CallOutcome, Operation, SimDisk};
 use erasure::ErasureCoder;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::healing::{DiskProgress, RepairOrders};
+use messages::metadata::{MetadataError, MetadataFuture};
+use messages::scrub::ScrubNews;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::trouble::{DiskWriteTime, Vitals};
+use messages::upkeep::*;
+use messages::upkeep_news::{SlotSizes, UpkeepNews};
+use messages::{ShardStore, UpkeepService};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -18,14 +26,6 @@ use strongroom_storage_node::upkeep::{
 use strongroom_storage_node::{DiskDevice, Node, Stamp, VolumeLimits, WatchConfig, stamp};
 use types::placement::{Disk, Epoch, Group, GroupMember, GroupState, GroupTable, Slot};
 use types::shard::{ChunkDescription, ShardDigest};
-use types::wire::healing::{DiskProgress, RepairOrders};
-use types::wire::metadata::{MetadataError, MetadataFuture};
-use types::wire::scrub::ScrubNews;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use types::wire::trouble::{DiskWriteTime, Vitals};
-use types::wire::upkeep::*;
-use types::wire::upkeep_news::{SlotSizes, UpkeepNews};
-use types::wire::{ShardStore, UpkeepService};
 use types::{BlobId, ByteCount, ChunkId, DiskId, GroupId, Profile, ShardKey, block};
 
 pub(crate) const GROUP: GroupId = GroupId::new(5);
@@ -160,7 +160,7 @@ impl UpkeepService for Service {
         async { Err(MetadataError::NoSuchCall) }.boxed()
     }
 
-    fn checkup(&self, _: u64) -> MetadataFuture<'_, types::wire::checkup::Checkup> {
+    fn checkup(&self, _: u64) -> MetadataFuture<'_, messages::checkup::Checkup> {
         unreachable!("the upkeep asks for no checkup")
     }
 

@@ -8,6 +8,8 @@ use crate::world::{
 };
 use disk::sim::{Call, CallOutcome, Operation, SimDisk};
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutError, PutShard, ReadError};
 use rpc::bulk::PoolLimits;
 use std::cell::Cell;
 use std::path::Path;
@@ -15,8 +17,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use strongroom_storage_node::{DiskDevice, Node, ServeLimits, Stamp, WatchConfig};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutError, PutShard, ReadError};
 use types::{ByteCount, ClusterId, DiskId, NodeId};
 
 /// Waits until the storage server itself brings the disk into such a state.

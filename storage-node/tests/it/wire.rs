@@ -9,6 +9,9 @@ use ca::{Authority, Credentials, Identity, PeerCertificate, Role};
 use disk::sim::SimDisk;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
+use messages::ShardStore;
+use messages::shard_http::{self, MAX_BLOCKS_PER_SHARD, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use rpc::bulk::{BulkLimits, PoolLimits};
 use rpc::{AddressBook, AddressResolver, TransportStream};
 use rustls::ClientConfig;
@@ -28,11 +31,6 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use types::block::FRAMED_BLOCK_BYTES;
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::shard_http::{
-    self, MAX_BLOCKS_PER_SHARD, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource,
-};
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{ByteCount, ClusterId, DiskId, NodeId, ShardKey};
 
 const SOON: Duration = Duration::from_secs(20);

@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use disk::DiskIo;
 use disk::sim::SimDisk;
+use messages::ShardStore;
+use messages::shard_store::{PutShard, ReadShard};
 use std::future::Future;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -11,8 +13,6 @@ use strongroom_storage_node::{
 };
 use types::placement::{Group, GroupMember, GroupState, GroupTable, Slot};
 use types::shard::{ChunkDescription, ShardDigest};
-use types::wire::ShardStore;
-use types::wire::shard_store::{PutShard, ReadShard};
 use types::{
     BlobId, ByteCount, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, Profile, ShardKey, block,
 };
@@ -152,7 +152,7 @@ pub(crate) async fn node(disk: &SimDisk, limits: VolumeLimits) -> Node {
 pub(crate) async fn read_all(
     node: &dyn ShardStore,
     put: &PutShard,
-) -> Result<Bytes, types::wire::shard_store::ReadError> {
+) -> Result<Bytes, messages::shard_store::ReadError> {
     let blocks = put.payload.len().div_ceil(block::FRAMED_BLOCK_BYTES);
     node.read(ReadShard {
         disk: put.disk,

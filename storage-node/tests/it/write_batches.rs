@@ -8,15 +8,15 @@ use client::{RemoteStorageNode, Share};
 use disk::sim::{CallOutcome, Operation};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, pending, ready};
+use messages::ShardStore;
+use messages::shard_batches::{MAX_WRITES_BYTES, encode_writes};
+use messages::shard_store::{PutError, PutShard, ReadError};
 use rpc::bulk::{BulkLimits, BulkListener, PoolLimits, read_body};
 use rpc::{AddressBook, CallResponse, Method, Request, Service, StatusCode, make_response};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 use strongroom_storage_node::{ServeLimits, VolumeLimits};
-use types::wire::ShardStore;
-use types::wire::shard_batches::{MAX_WRITES_BYTES, encode_writes};
-use types::wire::shard_store::{PutError, PutShard, ReadError};
 use types::{ByteCount, DiskId, Epoch, TenantId};
 
 const LENGTH: usize = 10 << 10;

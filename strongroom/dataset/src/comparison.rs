@@ -12,6 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
+use messages::metadata::{Erasure, ListedObject};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,7 +21,6 @@ use types::attributes::ChecksumAlgorithm::{
     self, Crc32, Crc32c, Crc64Nvme, Md5, Sha1, Sha256, Sha512, XxHash3, XxHash64, XxHash128,
 };
 use types::size::MIB;
-use types::wire::metadata::{Erasure, ListedObject};
 
 /// The strongest first.
 const ALGORITHMS: [ChecksumAlgorithm; 10] = [

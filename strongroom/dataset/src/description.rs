@@ -6,15 +6,15 @@ use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
 use cli::output::display::printable;
 use cli::output::json_text::write_json;
-use gateway::decode_text;
 use host::stdout::write_line;
+use messages::metadata::{DatasetDescription, MAX_CARD_BYTES, ParentDataset};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use types::wire::metadata::{DatasetDescription, MAX_CARD_BYTES, ParentDataset};
+use types::text::decode_text;
 
 pub(super) const EARLIER_BUILD: &str =
     "the gateway runs an earlier build, which knows no imports and no cards";

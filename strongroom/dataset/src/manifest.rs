@@ -10,8 +10,8 @@ use cli::arguments::signed_text::signer;
 use cli::client::s3_client::S3Client;
 use cli::output::display::{date, printable, size};
 use cli::output::json_text::write_json;
-use gateway::{TextError, TextReader};
 use host::stdout::{write_exact, write_line};
+use messages::metadata::{ListEnd, ListLine, ListSignature, ListStart, ListedObject, WallTime};
 use reqwest::Method;
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
@@ -19,7 +19,7 @@ use std::cmp::Ordering;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use types::wire::metadata::{ListEnd, ListLine, ListSignature, ListStart, ListedObject, WallTime};
+use types::text::{TextError, TextReader};
 
 /// The longest line has a card of 96 KiB, in which JSON may take six bytes for one.
 const MAX_LINE_BYTES: usize = 4 << 20;

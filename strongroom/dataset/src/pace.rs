@@ -1,9 +1,9 @@
 //! A limit on bandwidth.
 
 use anyhow::{Result, bail};
+use messages::usage::LimitChange;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
-use types::wire::usage::LimitChange;
 
 /// Keeps all threads together at a number of bytes a second.
 pub(super) struct Pace {

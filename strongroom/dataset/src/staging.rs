@@ -6,9 +6,9 @@ use cli::client::s3_client::S3Client;
 use cli::output::display::size;
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
+use messages::metadata::{DatasetStaging, StagingState};
 use reqwest::Method;
 use std::time::{Duration, Instant};
-use types::wire::metadata::{DatasetStaging, StagingState};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two lines of progress.

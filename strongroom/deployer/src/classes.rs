@@ -2,9 +2,9 @@
 
 use super::description::{ClusterDescription, Machine};
 use super::state::{ClusterState, KnownDisk};
+use messages::admin::ServerRole;
 use std::collections::BTreeSet;
 use types::profile::DiskClass;
-use types::wire::admin::ServerRole;
 
 /// The classes that have disks once the file is applied. The folders of a silent server are not known, and add none.
 pub(super) fn after(wanted: &ClusterDescription, state: &ClusterState) -> BTreeSet<DiskClass> {

@@ -2,11 +2,11 @@
 
 use super::remote::{Server, on_each};
 use anyhow::{Context, Result};
+use messages::disk_copy::CopyFileName;
+use messages::inventory::DiskInventory;
 use metadata::disk_copy::{CopyFiles, FoundDisk};
 use std::collections::{BTreeMap, BTreeSet};
 use storage_node::{Stamp, kept_file};
-use types::wire::disk_copy::CopyFileName;
-use types::wire::inventory::DiskInventory;
 use types::{ClusterId, DiskId};
 
 /// A folder with a stamp.

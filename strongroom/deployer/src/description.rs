@@ -9,6 +9,7 @@ use super::disk_folders;
 use super::steps::quoted;
 use super::toml_reader::{Lined, Mistake, TomlReader};
 use load_balancer::LoadBalancer;
+use messages::admin::{ServerRole, is_rack_name};
 use replication::Replication;
 use server::certificates::s3_certificate::CertificateFiles;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +19,6 @@ use toml::de::{DeTable, DeValue};
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::host_address::is_host_name;
 use types::profile::DiskClass;
-use types::wire::admin::{ServerRole, is_rack_name};
 use types::{HostAddress, Profile};
 
 /// The roles in the order in which their servers are made and restarted.

@@ -3,8 +3,8 @@
 use super::description::{ClusterDescription, ports};
 use anyhow::{Context, Result, ensure};
 use gateway::ProxyMode;
+use messages::admin::ServerRole;
 use std::net::{IpAddr, SocketAddr};
-use types::wire::admin::ServerRole;
 
 const TEMPLATE: &str = include_str!("haproxy.cfg");
 

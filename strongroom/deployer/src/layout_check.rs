@@ -5,6 +5,7 @@ use super::state::{ClusterState, DiskSpace};
 use super::steps::{Action, Step};
 use anyhow::{Result, bail, ensure};
 use cli::output::display;
+use messages::admin::ServerRole;
 use metadata::disk_weights::DiskWeights;
 use metadata::move_planner::{MoveRules, SlotLayout, find_stuck_group};
 use metadata::racks::Racks;
@@ -13,7 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::cluster_settings::{Setting, SettingValue};
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::admin::ServerRole;
 use types::{DiskId, GroupId, NodeId, Profile};
 
 /// A disk takes slots while it has room for 16 more than its hundred.

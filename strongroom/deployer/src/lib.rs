@@ -43,12 +43,12 @@ use cluster_commands::state::health;
 use description::ClusterDescription;
 use description::replication::Replication;
 use host::stdout::write_line;
+use messages::recovery::KeyFilesState;
 use serde_json::json;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use toml_reader::Mistake;
-use types::wire::recovery::KeyFilesState;
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -66,10 +66,10 @@ mod tests {
     use super::super::state::KnownServer;
     use super::super::{plan, settings};
     use super::*;
+    use messages::admin::ServerRole;
     use std::path::Path;
     use types::NodeId;
     use types::server_names::NamedServer;
-    use types::wire::admin::ServerRole;
 
     /// The commands that name servers, and the notes.
     fn planned(state: Option<&ClusterState>, names: &ServerNames) -> (Vec<String>, String) {

@@ -9,13 +9,13 @@ use cluster_commands::servers::may_stop::{self, InMaintenance};
 use host::connection_file::ConnectionFile;
 use host::files::{self, FileAccess};
 use host::stdout::write_line;
+use messages::AdminService;
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use types::HostAddress;
-use types::wire::AdminService;
 use zeroize::Zeroizing;
 
 /// How long a server may take to start.

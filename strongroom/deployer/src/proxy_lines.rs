@@ -7,7 +7,7 @@ use super::description::{CommandTemplates, Machine};
 use super::perform::run_there;
 use super::steps::quoted;
 use anyhow::Result;
-use types::wire::admin::ServerRole;
+use messages::admin::ServerRole;
 
 const KEYS: &str = "'^ *(trusted_proxies|proxy_mode) *='";
 const MARKER: &str = "gateway.toml.unapplied";

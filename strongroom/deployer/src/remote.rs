@@ -4,9 +4,9 @@ use super::description::{ClusterDescription, CommandTemplates, Machine};
 use super::perform::{run_there, stream_there};
 use super::steps::quoted;
 use anyhow::{Context, Result};
+use messages::admin::ServerRole;
 use std::io::Read;
 use std::time::Duration;
-use types::wire::admin::ServerRole;
 use zeroize::Zeroizing;
 
 /// How many machines run a command at once.

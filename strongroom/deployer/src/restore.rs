@@ -27,6 +27,8 @@ use host::date::date;
 use host::files;
 use host::runtime::block_on;
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::admin::ServerRole::{self, Gateway, Metadata, Storage};
 use metadata::{AccessList, ArchivedGroupTable, OpenAccessListError};
 use newest_state::{CopyOptions, Remains};
 use recovery_commands::backup::kept_keys::{KeptKeys, KeptKeysArgs};
@@ -41,8 +43,6 @@ use std::time::Duration;
 use storage_node::kept_file;
 use tempfile::TempDir;
 use types::ClusterId;
-use types::wire::AdminService;
-use types::wire::admin::ServerRole::{self, Gateway, Metadata, Storage};
 
 const AGAIN: &str = "run the same command again";
 

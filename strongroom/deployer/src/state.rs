@@ -5,6 +5,10 @@ use super::proxy_lines::ProxyLines;
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
+use messages::admin::ServerRole;
+use messages::metadata::MetadataError;
+use messages::shard_store::DiskState;
+use messages::{AdminService, Approvals};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -16,10 +20,6 @@ use tokio::io::AsyncWriteExt;
 use tokio_rustls::TlsConnector;
 use types::cluster_settings::SettingsReport;
 use types::profile::DiskClass;
-use types::wire::admin::ServerRole;
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::DiskState;
-use types::wire::{AdminService, Approvals};
 use types::{DiskId, HostAddress, NodeId, Profile};
 
 /// How long a gateway may take to show its certificate.

@@ -1,11 +1,11 @@
 //! One step of a plan, and how it is printed for an operator who does it by hand.
 
 use super::access_keys::{SOURCE_PROFILE, TARGET_PROFILE};
+use messages::admin::ServerRole;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 pub(crate) use types::server_names::shell_word as quoted;
-use types::wire::admin::ServerRole;
 use types::{HostAddress, NodeId};
 
 /// Stands in a command for the number that `join` has printed.

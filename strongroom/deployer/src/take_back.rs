@@ -11,8 +11,8 @@ use super::remote::{Server, listens, on_each};
 use super::state::{ClusterState, KnownServer};
 use super::steps::{Action, Step};
 use anyhow::Result;
+use messages::admin::ServerRole;
 use std::collections::{BTreeMap, BTreeSet};
-use types::wire::admin::ServerRole;
 use types::{ClusterId, DiskId, NodeId};
 
 /// Returns the steps that shut out the lost servers. Changes `state` to what it is after them, and adds the disks that

@@ -23,12 +23,12 @@ use cluster_commands::state::health;
 use cluster_commands::state::metrics::server_name;
 use cluster_status::verdict::Verdict;
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::admin::{FeatureLevels, MetadataMember, ServerInfo, ServerRole};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use types::wire::AdminService;
-use types::wire::admin::{FeatureLevels, MetadataMember, ServerInfo, ServerRole};
 use types::{HostAddress, NodeId};
 
 /// Between two looks at a process that restarts.
@@ -424,7 +424,7 @@ impl Restart {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::metadata::WallTime;
+    use messages::metadata::WallTime;
 
     fn server(node: u64, role: ServerRole, address: Option<&str>) -> ServerInfo {
         ServerInfo {

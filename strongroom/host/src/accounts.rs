@@ -1,7 +1,7 @@
 //! What `strongroom dev` and the commands share about the users and access keys that they make.
 
+use messages::accounts::AccessKeySecret;
 use types::TenantId;
-use types::wire::accounts::AccessKeySecret;
 
 /// The tenant of users that are added here. There is no command that makes another.
 pub const DEFAULT_TENANT: TenantId = TenantId::new(0);

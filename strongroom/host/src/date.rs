@@ -1,11 +1,11 @@
 //! Dates for people.
 
 use anyhow::{Context, Result};
-use metadata::apply::DAY_MS;
+use messages::metadata::WallTime;
+use messages::trail::parse_time;
 use std::time::{SystemTime, UNIX_EPOCH};
 use time::OffsetDateTime;
-use types::wire::metadata::WallTime;
-use types::wire::trail::parse_time;
+use types::lifecycle::DAY_MS;
 
 /// A time to the minute, in UTC.
 pub fn date(at: WallTime) -> String {

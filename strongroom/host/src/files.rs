@@ -1,7 +1,6 @@
 //! Small files that must be complete or absent: keys, certificates, configuration.
 
 use anyhow::{Context, Result, ensure};
-use gateway::{TextReader, decode_text};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::fs::{self, File, OpenOptions, Permissions};
@@ -10,6 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use types::ByteCount;
 use types::size::{KIB, MIB};
+use types::text::{TextReader, decode_text};
 
 /// The longest texts that people hand to a command are receipts.
 pub const MAX_TEXT_BYTES: u64 = 4 * MIB;

@@ -3,10 +3,10 @@
 use anyhow::Result;
 use ca::Credentials;
 use client::{MetadataRouter, RemoteMetadata};
+use messages::calls::RemoteServices;
 use rpc::{AddressBook, AddressResolver};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::wire::calls::RemoteServices;
 use types::{ClusterId, HostAddress, NodeId};
 
 /// Where the addresses of members are written, for error messages.

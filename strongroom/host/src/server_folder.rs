@@ -24,10 +24,9 @@
 
 use crate::files::{self, FileAccess, FolderLock};
 use anyhow::{Context, Result, bail, ensure};
-use metadata::server_secrets::{AuthorityKey, KeyFiles, ServerSecrets};
+use messages::admin::ServerRole;
 use std::fs;
 use std::path::{Path, PathBuf};
-use types::wire::admin::ServerRole;
 
 #[derive(Clone)]
 pub struct ServerFolder {
@@ -108,18 +107,13 @@ impl ServerFolder {
         })
     }
 
-    pub fn keys(&self) -> KeyFiles {
-        KeyFiles::new(self.top.join("root.key"), self.own.join("slot"))
+    pub fn root_key(&self) -> PathBuf {
+        self.top.join("root.key")
     }
 
-    /// The key of the cluster's authority, among the keys of this folder.
-    pub fn authority_key<'a>(&self, secrets: &'a ServerSecrets) -> Result<&'a AuthorityKey> {
-        secrets.authority.as_ref().with_context(|| {
-            format!(
-                "{} does not hold the authority's key; name the folder that `strongroom init` or `join` made, or start `strongroom dev` once with this version",
-                self.keys().secrets.display()
-            )
-        })
+    /// The keys that the root key opens.
+    pub fn secrets(&self) -> PathBuf {
+        self.own.join("slot")
     }
 
     /// Who keeps the root key, if it is not in `root.key`.
@@ -129,7 +123,7 @@ impl ServerFolder {
 
     /// What takes the place of `root.key` or `root.toml` when the root key changes.
     pub fn next_root_key(&self) -> PathBuf {
-        self.keys().next_root()
+        self.top.join("next.key")
     }
 
     pub fn next_outside_root(&self) -> PathBuf {
@@ -177,8 +171,8 @@ impl ServerFolder {
         // The configuration goes first: without it, nothing starts the rest.
         let parts = [
             self.config(ServerRole::Metadata),
-            self.keys().secrets,
-            self.keys().root,
+            self.secrets(),
+            self.root_key(),
             self.outside_root(),
             self.next_root_key(),
             self.next_outside_root(),

@@ -18,11 +18,11 @@ mod packs;
 pub use packs::Packs;
 
 use group::Group;
+use messages::metadata::{MAX_HEADER_BYTES, TransferHeader};
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use types::id::TransferId;
-use types::wire::metadata::{MAX_HEADER_BYTES, TransferHeader};
 
 const FIRST_WORDS: &str = "strongroom transfer 1 ";
 const HEADERS: [&str; 2] = ["HEADER.000", "HEADER.001"];

@@ -40,7 +40,7 @@ use anyhow::{Context, Result, ensure};
 use host::files::{self, FileAccess};
 use host::server_folder::ServerFolder;
 use jobs::Jobs;
-use metadata::server_secrets::{KeyFiles, ServerSecrets};
+use metadata::server_secrets::{AuthorityKey, KeyFiles, ServerSecrets};
 use seal::RootKey;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -124,6 +124,24 @@ fn root_key(bytes: &[u8]) -> Result<RootKey> {
     Ok(RootKey::new(VERSION, raw))
 }
 
+/// The key files in a server's folder. [`open`] also gets a root key that is kept outside.
+pub fn key_files(home: &ServerFolder) -> KeyFiles {
+    KeyFiles::new(home.root_key(), home.secrets())
+}
+
+/// The key of the cluster's authority, among the keys of a folder.
+pub fn authority_key<'a>(
+    home: &ServerFolder,
+    secrets: &'a ServerSecrets,
+) -> Result<&'a AuthorityKey> {
+    secrets.authority.as_ref().with_context(|| {
+        format!(
+            "{} does not hold the authority's key; name the folder that `strongroom init` or `join` made, or start `strongroom dev` once with this version",
+            home.secrets().display()
+        )
+    })
+}
+
 /// Who keeps the root key of a server. `None`: it is in `root.key`.
 pub fn keeper(home: &ServerFolder) -> Result<Option<Keeper>> {
     Ok(read(&home.outside_root())?.map(|outside| outside.keeper))
@@ -140,7 +158,7 @@ pub fn start_token_renewal(home: &ServerFolder, jobs: &Jobs) -> Result<()> {
 /// The key files of a metadata server, with its root key if that is kept outside. Changes none of them: the server may be
 /// running, and changing them itself.
 pub async fn open(home: &ServerFolder, patience: Patience) -> Result<KeyFiles> {
-    let files = home.keys();
+    let files = key_files(home);
     if is_changing(home) {
         let (root, _) = key_in_use(home, patience).await?;
         return Ok(files.with_root(root));
@@ -199,7 +217,7 @@ pub async fn change(
     let owner = ServerSecrets::owner(&old.secrets)?;
     let secrets = ServerSecrets::open(&old, &*provider, owner.cluster, owner.node)?;
     let root = RootKey::random(VERSION);
-    let new = home.keys().with_root(root.clone());
+    let new = key_files(home).with_root(root.clone());
     let Some(keeper) = keeper else {
         files::write(&home.next_root_key(), root.expose(), FileAccess::Private)?;
         secrets.reseal(&new, &*provider, owner)?;
@@ -251,7 +269,7 @@ enum WhichKey {
 }
 
 async fn key_in_use(home: &ServerFolder, patience: Patience) -> Result<(RootKey, WhichKey)> {
-    if let Some(present) = key_at(home, &home.keys().root, &home.outside_root(), patience).await?
+    if let Some(present) = key_at(home, &home.root_key(), &home.outside_root(), patience).await?
         && opens(home, present.clone())?
     {
         return Ok((present, WhichKey::Present));
@@ -282,14 +300,14 @@ async fn key_at(
 
 /// Whether a root key opens the keys of a server.
 fn opens(home: &ServerFolder, root: RootKey) -> Result<bool> {
-    let (files, provider) = (home.keys().with_root(root), seal::provider::default());
+    let (files, provider) = (key_files(home).with_root(root), seal::provider::default());
     let owner = ServerSecrets::owner(&files.secrets)?;
     Ok(ServerSecrets::open(&files, &*provider, owner.cluster, owner.node).is_ok())
 }
 
 /// The next key opens `slot`: gives it its name, and removes the old one.
 fn put_in_place(home: &ServerFolder) -> Result<()> {
-    let (key, outside) = (home.keys().root, home.outside_root());
+    let (key, outside) = (home.root_key(), home.outside_root());
     let (next, old) = match home.next_outside_root().exists() {
         true => ((home.next_outside_root(), outside), key),
         false => ((home.next_root_key(), key), outside),
@@ -347,12 +365,12 @@ mod tests {
     #[tokio::test]
     async fn the_root_key_moves() {
         let (folder, home, secrets) = server();
-        let before = fs::read(home.keys().root).unwrap();
+        let before = fs::read(home.root_key()).unwrap();
         let none = |_: &[Share]| unreachable!("no people keep it");
         change(&home, Some(program(folder.path())), none)
             .await
             .unwrap();
-        assert!(!home.keys().root.exists());
+        assert!(!home.root_key().exists());
         assert_eq!(opened(&home).await.unwrap().rings, secrets.rings);
         let kept = folder.path().join("kept");
         fs::rename(&kept, folder.path().join("away")).unwrap();
@@ -362,7 +380,7 @@ mod tests {
         assert!(!home.outside_root().exists());
         assert_eq!(opened(&home).await.unwrap().rings, secrets.rings);
         assert_ne!(
-            fs::read(home.keys().root).unwrap(),
+            fs::read(home.root_key()).unwrap(),
             before,
             "it is a new key"
         );
@@ -373,6 +391,7 @@ mod tests {
     #[tokio::test]
     async fn an_interrupted_change_does_no_harm() {
         let (folder, home, secrets) = server();
+        assert_eq!(home.next_root_key(), key_files(&home).next_root());
         let unused = [9; 32];
         files::write(&home.next_root_key(), &unused, FileAccess::Private).unwrap();
         open(&home, Patience::Command).await.unwrap();
@@ -380,13 +399,13 @@ mod tests {
         assert_eq!(opened(&home).await.unwrap().rings, secrets.rings);
         assert!(!home.next_root_key().exists());
 
-        let old = fs::read(home.keys().root).unwrap();
+        let old = fs::read(home.root_key()).unwrap();
         let keeper = Some(program(folder.path()));
         change(&home, keeper, |_| Ok(())).await.unwrap();
         fs::rename(home.outside_root(), home.next_outside_root()).unwrap();
-        files::write(&home.keys().root, &old, FileAccess::Private).unwrap();
+        files::write(&home.root_key(), &old, FileAccess::Private).unwrap();
         assert_eq!(opened(&home).await.unwrap().rings, secrets.rings);
-        assert!(home.outside_root().exists() && !home.keys().root.exists());
+        assert!(home.outside_root().exists() && !home.root_key().exists());
     }
 
     /// Any three of five shares open the keys. Two do not, nor do shares of another server.
@@ -408,7 +427,7 @@ mod tests {
         for chosen in [[0, 1, 2], [4, 2, 0]] {
             let chosen = chosen.map(|at: usize| made[at].clone());
             let root = shares.combine(&home, &chosen).unwrap();
-            let files = home.keys().with_root(root);
+            let files = key_files(&home).with_root(root);
             let owner = ServerSecrets::owner(&files.secrets).unwrap();
             let provider = seal::provider::default();
             let found = ServerSecrets::open(&files, &*provider, owner.cluster, owner.node).unwrap();

@@ -13,7 +13,7 @@ pub fn write_server_secrets(
 ) -> Result<()> {
     let provider = seal::provider::default();
     let node = identity.node.context("a metadata server has an id")?;
-    let (keys, cluster) = (home.keys(), identity.cluster);
+    let (keys, cluster) = (crate::key_files(home), identity.cluster);
     ServerSecrets::open_or_make(&keys, &*provider, cluster, node, LogHistory::Empty, || {
         secrets
     })?;

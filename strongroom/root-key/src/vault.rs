@@ -84,7 +84,7 @@ impl VaultKey {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value> {
-        let mut http = gateway::direct_client().timeout(TIMEOUT);
+        let mut http = rpc::direct_client().timeout(TIMEOUT);
         if let Some(path) = &self.ca {
             let read = || -> Result<_> { Ok(Certificate::from_pem_bundle(&fs::read(path)?)?) };
             http =

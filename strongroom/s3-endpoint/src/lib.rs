@@ -53,6 +53,7 @@ use aws_config::{AwsConfig, Variables};
 use balancer::{Balancer, Connector, Tunnel};
 use bytes::Bytes;
 use credential_cache::CredentialCache;
+use messages::accounts::Credential;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Body, Certificate, Method, Request, Url};
 use signature::{AwsCredentials, Signable};
@@ -61,7 +62,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use store_settings::{OWN_ENDPOINTS, StoreSettings};
 use sts::Sts;
-use types::wire::accounts::Credential;
 
 /// Longest wait for an answer. Copies of large objects can take minutes.
 pub const TIMEOUT: Duration = Duration::from_secs(600);

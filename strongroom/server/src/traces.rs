@@ -89,7 +89,7 @@ fn http_client() -> Result<Client> {
     .map_or(OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, Duration::from_millis);
     // A blocking client cannot be built on a thread of a runtime.
     let build = move || {
-        ClientBuilder::from(gateway::direct_client())
+        ClientBuilder::from(rpc::direct_client())
             .timeout(timeout)
             .build()
     };

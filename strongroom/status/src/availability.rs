@@ -1,11 +1,11 @@
 //! What a cluster can do with the disks that serve: whether uploads are accepted, and whether most data can be read.
 
 use anyhow::{Result, ensure};
+use messages::shard_store::{DiskReport, DiskState};
 use std::collections::BTreeSet;
 use types::placement::{Group, GroupTable};
 use types::profile::DiskClass;
 use types::size::MIB;
-use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, Profile};
 
 /// Why uploads are refused, for an operator. None if they are accepted. `table` is none while the metadata servers do

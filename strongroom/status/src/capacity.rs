@@ -4,10 +4,10 @@
 //! chunk only the data shards count. So a disk without slots adds nothing, and neither does the rest of a large disk
 //! whose groups have small ones. Disks that do not serve are left out, as uploads leave them out.
 
+use messages::shard_store::{DiskReport, DiskState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use types::placement::{Group, GroupTable};
-use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, Profile};
 
 /// The space of the disks that serve, in bytes.

@@ -3,16 +3,16 @@
 
 use super::recovery::RecoveryWarning;
 use super::status::ClusterStatus;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use types::NodeId;
-use types::wire::checkup::{
+use messages::checkup::{
     Checkup, Flapping, FlappingRemedy, GatewayCheck, GatewayState, Part, ReplicaCheck,
     ReplicaProgress,
 };
-use types::wire::healing::Seconds;
-use types::wire::jobs::FailingJob;
-use types::wire::trouble::Trouble;
+use messages::healing::Seconds;
+use messages::jobs::FailingJob;
+use messages::trouble::Trouble;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use types::NodeId;
 
 /// How well a cluster is. The numbers are the values of the metric `strongroom_health`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -259,8 +259,8 @@ mod tests {
     use super::*;
     use crate::status::samples::sound;
     use crate::verdict::Verdict;
+    use messages::trouble::Symptom;
     use types::DiskId;
-    use types::wire::trouble::Symptom;
 
     fn flap(checkup: &mut Checkup, remedy: FlappingRemedy) {
         let (part, node) = (Part::Disk(DiskId::new(1)), NodeId::new(4));

@@ -2,10 +2,10 @@
 
 use super::availability::upload_refusal;
 use super::capacity::Capacity;
+use messages::shard_store::DiskReport;
 use serde::{Deserialize, Serialize};
 use types::placement::GroupTable;
 use types::profile::DiskClass;
-use types::wire::shard_store::DiskReport;
 use types::{DiskId, Profile};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -6,15 +6,15 @@
 use super::classes::ClassStatus;
 use super::status::ClusterStatus;
 use super::verdict::Verdict;
+use messages::checkup::{Checkup, FlappingRemedy, GatewayState, ReplicaProgress};
+use messages::shard_store::DiskReport;
+use messages::shares::{ShareHolder, TrafficRow};
+use messages::usage::{BucketUsage, UsageCount};
 use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
 use std::time::Duration;
 use types::NodeId;
 use types::server_names::ServerNames;
-use types::wire::checkup::{Checkup, FlappingRemedy, GatewayState, ReplicaProgress};
-use types::wire::shard_store::DiskReport;
-use types::wire::shares::{ShareHolder, TrafficRow};
-use types::wire::usage::{BucketUsage, UsageCount};
 
 /// How long a status or metrics wait for the metadata servers: an operator has to see quickly that they do not answer.
 pub const METADATA_TIMEOUT: Duration = Duration::from_secs(3);
@@ -312,10 +312,10 @@ fn escape_label(value: &str) -> String {
 mod tests {
     use super::*;
     use crate::status::samples::{lose, sound};
+    use messages::shard_store::DiskState;
+    use messages::shares::TrafficCounts;
+    use messages::upkeep::RepairBacklog;
     use types::server_names::NamedServer;
-    use types::wire::shard_store::DiskState;
-    use types::wire::shares::TrafficCounts;
-    use types::wire::upkeep::RepairBacklog;
     use types::{BucketId, DiskId, TenantId, id};
 
     /// The text is valid for Prometheus, whatever characters a folder has, and each metric is explained once.

@@ -3,13 +3,13 @@
 use crate::status::disk_state_text;
 use gateway::CheckRequest;
 use host::background_task::BackgroundTask;
+use messages::shard_store::{DiskReport, DiskState};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 use storage_node::upkeep::{OrphanHandling, ReconcileReport, UpkeepWorker};
-use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, ShardKey};
 
 /// Shards that a check names for each disk. All are counted.

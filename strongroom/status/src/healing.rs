@@ -1,7 +1,7 @@
 //! What healing, moves and repairs do, as lines of a status.
 
+use messages::healing::{AwayDisk, HealingState, HealingStatus, Progress, Seconds};
 use types::size::{GIB, MIB};
-use types::wire::healing::{AwayDisk, HealingState, HealingStatus, Progress, Seconds};
 use types::wording::{plural, short_list};
 
 /// Disks that one line names. The rest are counted.

@@ -2,8 +2,8 @@
 
 use host::date::date;
 use host::size::size;
-use types::wire::healing::Seconds;
-use types::wire::recoding::{KeptBackup, RecodingSummary};
+use messages::healing::Seconds;
+use messages::recoding::{KeptBackup, RecodingSummary};
 
 /// Backups that one line names. The rest are counted.
 const NAMED_BACKUPS: usize = 3;
@@ -68,10 +68,10 @@ fn backup_text(backup: &KeptBackup) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::healing::Progress;
+    use messages::metadata::WallTime;
+    use messages::recoding::{BackupSpan, BlobTally, RecodingWait};
     use types::size::GIB;
-    use types::wire::healing::Progress;
-    use types::wire::metadata::WallTime;
-    use types::wire::recoding::{BackupSpan, BlobTally, RecodingWait};
     use types::{ByteCount, NodeId};
 
     /// Work shows bytes, rate and time left, or why it waits. Old shards show for which backups they stay, and how long.

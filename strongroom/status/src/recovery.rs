@@ -1,10 +1,10 @@
 //! Whether the metadata could be restored, in words. The status, `deploy` and the console all say the same.
 
 use host::date::{date, exact_date};
+use messages::disk_copy::{CURRENT_WITHIN_MS, DiskCopyStatus};
+use messages::recovery::{KeptKeys, KeyFilesState, RecoveryStatus};
 use serde::Serialize;
 use std::fmt;
-use types::wire::disk_copy::{CURRENT_WITHIN_MS, DiskCopyStatus};
-use types::wire::recovery::{KeptKeys, KeyFilesState, RecoveryStatus};
 
 /// What is wrong with key files that are out of date.
 pub const OUTDATED_KEY_FILES: &str = "the key files that are kept for a restore were out of date";

@@ -34,8 +34,8 @@ impl ClusterStatus {
 #[cfg(test)]
 mod tests {
     use crate::status::samples::sound;
-    use types::wire::row_cache::{RowCacheState, RowEngine};
-    use types::wire::usage::WalkProgress;
+    use messages::row_cache::{RowCacheState, RowEngine};
+    use messages::usage::WalkProgress;
     use types::{ByteCount, NodeId};
 
     /// `status` says when it is time for the other engine, for people and for programs.

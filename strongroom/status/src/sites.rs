@@ -2,7 +2,7 @@
 
 use super::recovery::RecoveryWarning;
 use host::size::size;
-use types::wire::sites::SitesHealth;
+use messages::sites::SitesHealth;
 
 /// Replication that lags longer needs somebody. The alert in `deploy/prometheus/` has the same limit.
 const LONG_LAG_SECONDS: u64 = 900;

@@ -3,14 +3,14 @@
 use super::capacity::Capacity;
 use super::classes::ClassStatus;
 use super::withheld_events::WithheldAt;
+use messages::checkup::Checkup;
+use messages::recovery::{KeyFilesState, RecoveryStatus};
+use messages::shard_store::{DiskReport, DiskState};
+use messages::upkeep::ClusterHealth;
 use serde::{Deserialize, Serialize};
 use storage_node::upkeep::UpkeepTotals;
 use types::profile::DiskClass;
 use types::server_names::ServerNames;
-use types::wire::checkup::Checkup;
-use types::wire::recovery::{KeyFilesState, RecoveryStatus};
-use types::wire::shard_store::{DiskReport, DiskState};
-use types::wire::upkeep::ClusterHealth;
 use types::{ClusterId, DiskId, Profile};
 
 /// The answer to `strongroom status`.
@@ -242,7 +242,7 @@ impl ClusterStatus {
 #[doc(hidden)]
 pub mod samples {
     use super::*;
-    use types::wire::redundancy::{DiskContent, DiskLoss};
+    use messages::redundancy::{DiskContent, DiskLoss};
     use types::{ByteCount, NodeId};
 
     /// A cluster without a fault. The servers 4, 5 and 6 have two disks each.

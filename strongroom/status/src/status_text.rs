@@ -6,12 +6,12 @@ use super::recovery;
 use super::status::{ClusterStatus, MetadataStatus, disk_state_text};
 use super::verdict::{AwayServer, Verdict};
 use host::size::size;
+use messages::checkup::GatewayState;
+use messages::redundancy::DiskContent;
+use messages::shard_store::{DiskReport, DiskState};
+use messages::upkeep::RepairBacklog;
 use std::fmt;
 use types::NodeId;
-use types::wire::checkup::GatewayState;
-use types::wire::redundancy::DiskContent;
-use types::wire::shard_store::{DiskReport, DiskState};
-use types::wire::upkeep::RepairBacklog;
 use types::wording::plural;
 
 impl ClusterStatus {

@@ -10,10 +10,10 @@
 
 use super::checkup::{self, Level};
 use super::status::ClusterStatus;
+use messages::redundancy::{DiskContent, Redundancy};
+use messages::shard_store::{DiskReport, DiskState};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use types::wire::redundancy::{DiskContent, Redundancy};
-use types::wire::shard_store::{DiskReport, DiskState};
 use types::wording::plural;
 use types::{DiskId, NodeId};
 

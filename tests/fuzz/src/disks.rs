@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use disk::sim::SimDisk;
 use disk::{Buffer, DiskIo};
+use messages::ShardStore;
+use messages::shard_store::{PutShard, ReadError, ReadShard};
 use std::sync::Arc;
 use storage_node::record::{self, RecordHeader};
 use storage_node::volume::VolumeId;
 use storage_node::{DiskDevice, Node, Stamp, VolumeLimits, WatchConfig, stamp};
 use types::placement::{Group, GroupMember, GroupState, GroupTable, Slot};
 use types::shard::{ChunkDescription, ShardDigest};
-use types::wire::ShardStore;
-use types::wire::shard_store::{PutShard, ReadError, ReadShard};
 use types::{
     BlobId, ByteCount, ByteOffset, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, ShardKey,
     block,

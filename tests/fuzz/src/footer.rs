@@ -4,14 +4,14 @@
 
 use crate::disks::{self, DISK, GROUP, goes_on, holding, read, run, serve};
 use crate::plain::{crc, flip, lay_over, offset_at, place, u16_at, u32_at, u64_at, verifies};
+use messages::ShardStore;
+use messages::shard_store::DiskState;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 use storage_node::Damage;
 use storage_node::footer::{self, EntryKind, FooterEntry, FooterError};
 use storage_node::tombstone::{Tombstone, TombstoneRecord};
 use storage_node::volume::VolumeId;
-use types::wire::ShardStore;
-use types::wire::shard_store::DiskState;
 use types::{ByteCount, ByteOffset, ChunkId, DiskId, Epoch, GroupId, ShardKey};
 
 const BLOCK: usize = 4096;

@@ -5,14 +5,14 @@ use crate::disks::{self, DISK, goes_on, header, holding, read, run, serve, shard
 use crate::plain::{
     FRAMED, crc, field, flip, frame, lay_over, offset_at, place, u16_at, u32_at, u64_at, verifies,
 };
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutShard, ReadError};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 use storage_node::record::{self, RecordDecodeError, RecordHeader};
 use storage_node::volume::VolumeId;
 use types::profile::{DiskClass, ErasureCode};
 use types::shard::{ChunkDescription, ShardDigest};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutShard, ReadError};
 use types::{BlobId, ByteOffset, ChunkId, DiskId, Epoch, GroupId, Profile, ShardKey};
 
 const HEADER: usize = 1024;

@@ -3,6 +3,11 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::accounts::*;
+use messages::metadata::*;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::usage::QuotaCheck;
+use messages::{ShardStore, account_calls, metadata_calls};
 use parking_lot::{Mutex, MutexGuard};
 use types::lifecycle::{DAY_MS, Expiration, LifecycleRules};
 use types::manifest::{BlobLocation, LocatedExtent};
@@ -10,11 +15,6 @@ use types::placement::GroupTable;
 use types::secret::DataKey;
 use types::shard::ChunkDescription;
 use types::size::ByteOffset;
-use types::wire::accounts::*;
-use types::wire::metadata::*;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use types::wire::usage::QuotaCheck;
-use types::wire::{ShardStore, account_calls, metadata_calls};
 use types::{
     BlobId, BucketId, BucketName, ChunkId, DiskId, Label, LeaseId, NodeId, ObjectKey, SessionId,
     ShardKey, TenantId, VersionId,

@@ -5,12 +5,12 @@
 
 use crate::disks::{self, DISK, GROUP, read_all, run, serve, shard};
 use disk::sim::SimDisk;
+use messages::ShardStore;
+use messages::shard_store::{DiskState, PutShard, ReadError};
 use std::ops::Range;
 use std::sync::LazyLock;
 use storage_node::Node;
 use types::placement::Slot;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, PutShard, ReadError};
 use types::{ByteOffset, Epoch};
 
 static IMAGE: LazyLock<Image> = LazyLock::new(Image::make);

@@ -3,11 +3,11 @@
 
 use crate::disks::{self, DISK, GROUP, goes_on, holding, key, read_all, run, serve};
 use crate::plain::{crc, field, flip, lay_over, offset_at, place, u16_at, u64_at};
+use messages::ShardStore;
+use messages::shard_store::{DiskState, ReadError};
 use storage_node::record::RecordDecodeError;
 use storage_node::tombstone::{Tombstone, TombstoneRecord};
 use storage_node::volume::VolumeId;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskState, ReadError};
 use types::{ByteOffset, ChunkId, DiskId, GroupId};
 
 const BLOCK: usize = 4096;

@@ -3,6 +3,7 @@
 use crate::service::{NoDisks, Service, key};
 use client::{Client, ClientConfig};
 use gateway::{Authenticator, Gateway, GatewayConfig, Limits, SharingConfig, TrustedProxies};
+use messages::metadata::WrittenLocation;
 use seal::segment::{LastSegment, SegmentOpener};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,7 +11,6 @@ use std::time::Duration;
 use strongroom_wire::{Reply, try_exchange};
 use tokio::runtime::Runtime;
 use types::NodeId;
-use types::wire::metadata::WrittenLocation;
 
 /// After this time without an answer, a client whose request may be incomplete closes its side.
 const PATIENCE: Duration = Duration::from_millis(100);

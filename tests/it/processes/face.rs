@@ -7,6 +7,10 @@ use aws_sdk_s3::Client;
 use aws_sdk_s3::primitives::ByteStream;
 use ca::{Credentials, Identity};
 use client::{ClientConfig, DeleteError, GetError, MetadataRouter, PutError, StorageNodes};
+use messages::calls::RemoteServices;
+use messages::metadata::{
+    Bucket, EtagMatch, ListEntry, ListObjects, LookupRange, Tags, WriteCondition,
+};
 use rpc::bulk::PoolLimits;
 use rpc::{AddressBook, AddressResolver, FallbackAddresses};
 use rustls::pki_types::pem::PemObject;
@@ -15,10 +19,6 @@ use std::path::Path;
 use std::sync::Arc;
 use strongroom_tests::Joined;
 use types::attributes::Attributes;
-use types::wire::calls::RemoteServices;
-use types::wire::metadata::{
-    Bucket, EtagMatch, ListEntry, ListObjects, LookupRange, Tags, WriteCondition,
-};
 use types::{HostAddress, NodeId, ObjectKey};
 
 /// An address where nobody listens.

@@ -5,6 +5,7 @@ use super::hall::Hall;
 use crate::support::{self, MIB, make_bucket};
 use aws_sdk_s3::Client;
 use aws_smithy_http_client::Builder;
+use messages::disk_copy::{CURRENT_WITHIN_MS, CopyFileKind, CopyFileName};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,7 +15,6 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use strongroom_tests::{Content, wait_until};
 use tokio::task::JoinHandle;
-use types::wire::disk_copy::{CURRENT_WITHIN_MS, CopyFileKind, CopyFileName};
 
 const HOSTS: [(&str, &str); 3] = [("a", "127.1.0.1"), ("b", "127.1.0.2"), ("c", "127.1.0.3")];
 const GATEWAY: &str = "127.1.0.1:9000";

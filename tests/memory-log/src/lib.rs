@@ -2,6 +2,7 @@
 //! and wait for no election and no disk.
 
 use futures::future::BoxFuture;
+use messages::metadata::WallTime;
 use metadata_raft::replicated_log::{LogError, ReplicatedLog, RowRead};
 use metadata_raft::time::wall_now;
 use metadata_state::command::{
@@ -14,7 +15,6 @@ use metadata_state::{apply, feature_level};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tempfile::TempDir;
-use types::wire::metadata::WallTime;
 
 /// Rows, and code that applies proposals to them.
 pub struct Machine {

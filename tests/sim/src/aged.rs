@@ -8,12 +8,12 @@ use crate::invariant::Event;
 use crate::load::{KEYS, Worker, name};
 use crate::run::{Run, WINDOW};
 use client::DeleteError;
+use messages::metadata::{
+    ListVersions, MetadataError, ObjectVersion, VersionEntry, WriteCondition,
+};
 use metadata::Reply;
 use metadata::command::{Command, DowntimeCommand};
 use types::lifecycle::DAY_MS;
-use types::wire::metadata::{
-    ListVersions, MetadataError, ObjectVersion, VersionEntry, WriteCondition,
-};
 
 /// How often days pass. Then everything has expired that can.
 const TIMES: u64 = 3;

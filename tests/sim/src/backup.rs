@@ -6,6 +6,7 @@ use crate::world::CLUSTER;
 use disk::DiskIo;
 use disk::sim::SimDisk;
 use futures::future::BoxFuture;
+use messages::recoding::KeptBackup;
 use metadata::command::{Command, NamespaceCommand, Proposal};
 use metadata::raft::{BackupDescription, Restore};
 use metadata::{ArchivedGroupTable, BackupCensus, ReplicatedLog, Reply, Store};
@@ -13,7 +14,6 @@ use parking_lot::Mutex;
 use seal::StorageKey;
 use std::path::Path;
 use std::sync::Arc;
-use types::wire::recoding::KeptBackup;
 
 pub(crate) struct Backup {
     about: BackupDescription,

@@ -7,7 +7,7 @@ use crate::load::{KEYS, Worker, name};
 use bytes::Bytes;
 use client::{GetError, LocatedRange, WantedRange};
 use futures::TryStreamExt;
-use types::wire::metadata::LookupRange;
+use messages::metadata::LookupRange;
 
 /// Longer objects are streamed.
 const MAX_TOGETHER: u64 = 1 << 20;

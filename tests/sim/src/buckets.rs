@@ -4,13 +4,13 @@
 use crate::load::name;
 use crate::world::World;
 use client::NewBucket;
+use messages::metadata::{Bucket, BucketSetting};
 use std::time::Duration;
 use strongroom_tests::Dice;
 use types::lifecycle::{
     Expiration, LifecycleRule, LifecycleRules, OldVersionExpiration, RuleFilter,
 };
 use types::size::MIB;
-use types::wire::metadata::{Bucket, BucketSetting};
 use types::{ByteCount, Label, TenantId};
 
 /// After this time, the leader of a new cluster has raised its feature level.

@@ -1,12 +1,12 @@
 //! Wall clocks. All servers show the right time, except those whose clock is wrong at the moment.
 
+use messages::metadata::WallTime;
 use metadata::raft::time::WallClock;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use types::lifecycle::DAY_MS;
-use types::wire::metadata::WallTime;
 
 /// When a run begins: a midnight.
 const BEGINS: WallTime = WallTime(20_000 * DAY_MS);

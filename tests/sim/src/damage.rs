@@ -3,6 +3,7 @@
 use crate::world::World;
 use disk::sim::SimDisk;
 use disk::{BLOCK, DiskIo};
+use messages::shard_store::ReadError;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +12,6 @@ use storage_node::Node;
 use storage_node::record::RecordHeader;
 use storage_node::volume::VolumeId;
 use strongroom_tests::Dice;
-use types::wire::shard_store::ReadError;
 use types::{ByteOffset, DiskId, ShardKey};
 
 /// Duration of a scrub round.

@@ -17,6 +17,11 @@ use crate::run::{Run, WHOLE_WITHIN, WINDOW};
 use crate::steward::{Steward, Stock, Written};
 use crate::wires::End;
 use ca::Role;
+use messages::Destructions;
+use messages::calls::RemoteServices;
+use messages::destruction::{Destruction, DestructionStage, DestructionTarget};
+use messages::metadata::Bucket;
+use messages::records::TargetOutcome;
 use metadata::Store;
 use metadata::tables::{BLOBS, BlobRowLocation, HEADS, KEKS, KekRow};
 use seal::RingKey;
@@ -25,11 +30,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use types::wire::Destructions;
-use types::wire::calls::RemoteServices;
-use types::wire::destruction::{Destruction, DestructionStage, DestructionTarget};
-use types::wire::metadata::Bucket;
-use types::wire::records::TargetOutcome;
 use types::{BucketId, ChunkId, DiskId, GroupId, NodeId, ShardKey};
 
 /// Operations of the steward, and of the gateway that works in the run's own bucket.

@@ -6,13 +6,13 @@
 use crate::fleet::Fleet;
 use crate::invariant::Event;
 use crate::plant::Plant;
+use messages::recovery::RecoveryPublicKey;
 use metadata::Reply;
 use metadata::command::{ClusterCommand, Command, RecoveryCommand};
 use std::time::Duration;
 use strongroom_tests::Dice;
 use tokio::time::Instant;
 use types::cluster_settings::{Setting, SettingValue};
-use types::wire::recovery::RecoveryPublicKey;
 
 /// Most milliseconds that a tip takes.
 const LAG: u64 = 1000;

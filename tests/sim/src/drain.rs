@@ -2,9 +2,9 @@
 
 use crate::fleet::SimMetadataServer;
 use crate::world::{DISKS, World};
+use messages::metadata::MetadataError;
 use std::time::Duration;
 use types::DiskId;
-use types::wire::metadata::MetadataError;
 
 /// Seconds within which a disk is drained, and seconds within which its leftover shards are deleted after all sessions
 /// have ended.

@@ -2,6 +2,7 @@
 //! a cache that is rebuilt from the log, but a running server relies on them.
 
 use crate::plant::Plant;
+use messages::row_cache::RowEngine;
 use metadata::StoreError;
 use metadata::store::{Engine, RowCacheConfig, StartEngine, WriteBatch};
 use metadata::txn::RowIter;
@@ -10,7 +11,6 @@ use std::ops::Bound;
 use std::path::Path;
 use std::time::Duration;
 use types::ByteCount;
-use types::wire::row_cache::RowEngine;
 
 /// The way in which rows are lost.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -16,6 +16,7 @@ use ca::{Authority, Identity, Role, TrustList};
 use client::MetadataRouter;
 use disk::DiskIo;
 use disk::sim::SimDisk;
+use messages::MetadataService;
 use metadata::raft::{LogPosition, MessageFaults, Network, NodeConfig, RaftNode, StartError};
 use metadata::request_router::{ADMITTED_ROLES, RequestRouter};
 use metadata::{Keyring, MetadataServer, Registrar, ServerConfig, Store};
@@ -29,7 +30,6 @@ use std::time::Duration;
 use strongroom_tests::Dice;
 use tempfile::TempDir;
 use tokio::time::Instant;
-use types::wire::MetadataService;
 use types::{ByteCount, ByteOffset, NodeId, codec};
 
 /// The service of one server.

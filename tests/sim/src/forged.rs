@@ -8,13 +8,13 @@ use bytes::Bytes;
 use erasure::ErasureCoder;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::ShardStore;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use std::sync::Arc;
 use storage_node::Node;
 use storage_node::upkeep::BackgroundShardStore;
 use types::block::{self, SEALED_SEGMENT_BYTES};
 use types::shard::{ChunkDescription, ShardDigest};
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, ShardKey};
 
 /// The shards of a storage server, partly forged.

@@ -3,11 +3,11 @@
 use crate::judge::{Did, Operation, linearizable};
 use crate::load::KEYS;
 use crate::trace::Trace;
+use messages::metadata::{Bucket, Versioning};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use strongroom_tests::Dice;
 use types::VersionId;
-use types::wire::metadata::{Bucket, Versioning};
 
 /// The history of one run.
 pub(crate) struct History {

@@ -4,8 +4,8 @@
 //! operation that was called before all later answers, if its outcome is possible in this state, until no operation is
 //! left. An operation without an answer may happen at any moment after its call, or never.
 
+use messages::metadata::Versioning;
 use std::collections::HashSet;
-use types::wire::metadata::Versioning;
 
 /// What an operation on one key did or may have done. Versions are numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]

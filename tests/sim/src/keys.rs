@@ -2,10 +2,10 @@
 
 use crate::plant::Plant;
 use crate::world::{WRAPS_LAST, World};
+use messages::metadata::MetadataError;
+use messages::usage::BucketUsage;
 use metadata::command::{ClusterCommand, Command};
 use std::time::Duration;
-use types::wire::metadata::MetadataError;
-use types::wire::usage::BucketUsage;
 
 /// Seconds until an old key is destroyed. The last data key under it must expire first.
 const GONE_WITHIN: u32 = 600;

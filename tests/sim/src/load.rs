@@ -13,13 +13,13 @@ use crate::watch::Watch;
 use bytes::Bytes;
 use client::{Client, DeleteError, GetError, PutError, StoredObject};
 use futures::TryStreamExt;
+use messages::metadata::{
+    Bucket, CopySource, EtagMatch, LookupRange, ObjectVersion, Tags, WriteCondition,
+};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use strongroom_tests::Dice;
-use types::wire::metadata::{
-    Bucket, CopySource, EtagMatch, LookupRange, ObjectVersion, Tags, WriteCondition,
-};
 use types::{Attributes, ByteCount, ObjectKey};
 
 /// Number of keys.

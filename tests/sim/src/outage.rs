@@ -6,13 +6,13 @@ use crate::world::DISKS;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::ShardStore;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use std::sync::Arc;
 use std::time::Duration;
 use storage_node::upkeep::BackgroundShardStore;
 use types::placement::GroupTable;
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, ShardKey};
 
 /// The cluster's `heal_after_seconds`.

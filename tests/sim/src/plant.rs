@@ -6,6 +6,15 @@ use crate::plant_versions::a_day_early;
 use crate::way::Way;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::calls::{Call, RetrySafety, Transport};
+use messages::destruction::DestructionTarget;
+use messages::healing::RepairOrders;
+use messages::metadata::{
+    CommitObject, DeleteObject, LocatedObject, MetadataError, SetObjectLock, WriteLease,
+    WrittenLocation,
+};
+use messages::metadata_calls;
+use messages::upkeep::{ChunkCoverage, ChunkRange, CompletedRepair, MoveTask, RepairTask};
 use parking_lot::Mutex;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -13,15 +22,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use strongroom_tests::Dice;
 use types::placement::GroupTable;
-use types::wire::calls::{Call, RetrySafety, Transport};
-use types::wire::destruction::DestructionTarget;
-use types::wire::healing::RepairOrders;
-use types::wire::metadata::{
-    CommitObject, DeleteObject, LocatedObject, MetadataError, SetObjectLock, WriteLease,
-    WrittenLocation,
-};
-use types::wire::metadata_calls;
-use types::wire::upkeep::{ChunkCoverage, ChunkRange, CompletedRepair, MoveTask, RepairTask};
 use types::{ChunkId, DiskId, RequestId, SessionId, codec};
 
 /// A bug.

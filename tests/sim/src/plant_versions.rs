@@ -2,13 +2,13 @@
 //! day early.
 
 use crate::plant::{Planted, Request, decode};
-use serde::{Deserialize, Serialize};
-use types::lifecycle::{Expiration, LifecycleRules};
-use types::wire::calls::{Call, Transport};
-use types::wire::metadata::{
+use messages::calls::{Call, Transport};
+use messages::metadata::{
     DeleteObject, DeletedObject, MetadataError, ObjectVersion, SetBucketSetting,
 };
-use types::wire::upkeep::{DeleteTask, RunSlot};
+use messages::upkeep::{DeleteTask, RunSlot};
+use serde::{Deserialize, Serialize};
+use types::lifecycle::{Expiration, LifecycleRules};
 use types::{DiskId, VersionId, codec};
 
 impl Planted {

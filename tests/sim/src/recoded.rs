@@ -1,9 +1,9 @@
 //! The bucket gets another coding, while clients work and faults happen, or after a backup that is restored afterwards.
 
 use crate::run::{Run, WINDOW};
+use messages::recoding::{RecodeGoal, RecodingStatus};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use types::wire::recoding::{RecodeGoal, RecodingStatus};
 
 /// Seconds within which every blob is recoded, and within which the old shards are released.
 const RECODED_WITHIN: u32 = 600;

@@ -3,6 +3,7 @@
 use crate::fleet::{Fleet, Lines, cache};
 use crate::world::CLUSTER;
 use ca::{Authority, Credentials, Identity, Role};
+use messages::admin::ServerSettings;
 use metadata::raft::{BackupDescription, DESCRIPTION_FILE};
 use metadata::server_secrets::{SecretsFile, ServerSecrets};
 use metadata::{RegistrarConfig, ServerConfig};
@@ -12,7 +13,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tempfile::TempDir;
 use types::NodeId;
-use types::wire::admin::ServerSettings;
 
 /// The highest version that a new ring key gets in a run. A leader that fails may leave a version unused.
 const LAST_RING: u32 = 12;

@@ -11,6 +11,7 @@ use crate::plant::Plant;
 use crate::trace::{Record, Trace};
 use crate::world::World;
 use futures::FutureExt;
+use messages::metadata::{Bucket, Versioning};
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -20,7 +21,6 @@ use strongroom_tests::Dice;
 use tokio::runtime::RngSeed;
 use tokio::task::JoinHandle;
 use types::size::{KIB, MIB};
-use types::wire::metadata::{Bucket, Versioning};
 use types::{ByteCount, DiskId, ShardKey};
 
 /// Operations of each gateway in a round.

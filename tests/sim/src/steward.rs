@@ -12,15 +12,15 @@ use crate::load::Worker;
 use bytes::Bytes;
 use client::{GetError, NewBucket, PutError, StoredObject};
 use futures::TryStreamExt;
+use messages::metadata::{
+    Bucket, CopySource, ListVersions, LookupRange, MetadataError, ObjectLock, ObjectVersion, Tags,
+    VersionEntry, Versioning, WriteCondition,
+};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_tests::Dice;
-use types::wire::metadata::{
-    Bucket, CopySource, ListVersions, LookupRange, MetadataError, ObjectLock, ObjectVersion, Tags,
-    VersionEntry, Versioning, WriteCondition,
-};
 use types::{Attributes, BucketId, Label, ObjectKey, TenantId, VersionId};
 
 /// Inline, in one shard, and long enough for a copy by reference.

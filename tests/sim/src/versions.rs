@@ -7,13 +7,13 @@ use crate::history::Known;
 use crate::judge::{Did, Listed};
 use crate::load::{KEYS, Worker, name};
 use client::{BucketError, DeleteError, GetError, NewMultipartUpload, PutError};
-use std::time::Duration;
-use strongroom_tests::Dice;
-use types::wire::metadata::{
+use messages::metadata::{
     DeletedObject, LegalHold, ListParts, ListVersions, LockChange, MetadataError, ObjectLock,
     ObjectVersion, Retention, RetentionMode, SelectedPart, Tags, VersionEntry, Versioning,
     WallTime, WriteCondition,
 };
+use std::time::Duration;
+use strongroom_tests::Dice;
 use types::{Attributes, ByteCount, VersionId};
 
 /// Lengths of the parts of an upload. A copy shares only long pieces.

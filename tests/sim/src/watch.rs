@@ -5,6 +5,7 @@ use crate::clocks::Clocks;
 use crate::disk_copy::Tip;
 use crate::fleet::{Fleet, cache};
 use crate::invariant::{self, Event, Holds, Invariant, Seen, Server, Stored};
+use messages::upkeep::DeleteTask;
 use metadata::Store;
 use metadata::tables::{ABSENCES, BLOBS, CLOCK, RING_KEY};
 use parking_lot::Mutex;
@@ -12,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::upkeep::DeleteTask;
 use types::{DiskId, ShardKey};
 
 /// Interval between two checks of the servers.

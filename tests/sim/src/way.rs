@@ -6,12 +6,12 @@ use crate::wires::{End, LOST, LOST_CHANGE};
 use client::MetadataRouter;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::calls::{Call, RetrySafety, Transport, response_error};
+use messages::metadata::MetadataError;
+use messages::{metadata_calls, upkeep_calls, usage_calls};
 use std::sync::Arc;
 use std::time::Duration;
 use types::codec;
-use types::wire::calls::{Call, RetrySafety, Transport, response_error};
-use types::wire::metadata::MetadataError;
-use types::wire::{metadata_calls, upkeep_calls, usage_calls};
 
 /// Carries the calls of one end to the leader.
 pub(crate) struct Way {

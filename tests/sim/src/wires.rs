@@ -11,6 +11,8 @@ use crate::watch::Watch;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::ShardStore;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use metadata::raft::MessageFaults;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -23,8 +25,6 @@ use strongroom_tests::Dice;
 use types::block;
 use types::placement::{Epoch, Slot};
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{DiskId, NodeId, ShardKey, codec};
 
 /// One of so many messages is lost.

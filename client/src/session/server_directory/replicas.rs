@@ -2,13 +2,13 @@
 
 use super::{ServerDirectory, SingleServer, WatchedServers};
 use crate::session::read_spread::{KeyHash, ReadKind, ReplicaReads, SpreadRead};
+use messages::MetadataService;
+use messages::calls::{Call, ReadOffer, RemoteServices};
 use rpc::Channel;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::NodeId;
-use types::wire::MetadataService;
-use types::wire::calls::{Call, ReadOffer, RemoteServices};
 
 /// Where a read goes first.
 pub(in crate::session) struct ChosenReplica {

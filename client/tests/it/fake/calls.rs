@@ -3,20 +3,20 @@
 use super::service::{Service, bucket};
 use super::state::unavailable;
 use bytes::Bytes;
-use std::sync::atomic::Ordering;
-use types::ObjectKey;
-use types::id::{BlobId, BucketId, ChunkId, LeaseId, NodeId, SessionId, VersionId};
-use types::placement::GroupTable;
-use types::secret::DataKey;
-use types::wire::metadata::{
+use messages::metadata::{
     AbortUpload, Bucket, CallRepetition, CommitObject, CommitPart, CompleteUpload, CopyObject,
     CopyPart, CreateBucket, CreateUpload, DeleteBucket, DeleteObject, DeletedObject, IssuedBlob,
     ListObjects, ListPage, ListParts, ListUploads, ListVersions, LocatedObject, LocatedVersion,
     Lookup, MetadataError, MetadataFuture, ObjectVersion, PartPage, Session, SetBucketTags,
     SetTags, SetVersioning, Tags, UploadPage, VersionPage, VersionTags, WallTime, WriteLease,
 };
-use types::wire::metadata_calls;
-use types::wire::usage::QuotaCheck;
+use messages::metadata_calls;
+use messages::usage::QuotaCheck;
+use std::sync::atomic::Ordering;
+use types::ObjectKey;
+use types::id::{BlobId, BucketId, ChunkId, LeaseId, NodeId, SessionId, VersionId};
+use types::placement::GroupTable;
+use types::secret::DataKey;
 
 /// The number of chunk ids in a lease. It is small, so that tests use them up.
 const LEASE: u64 = 100;

@@ -5,6 +5,8 @@ use super::links::Links;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::ShardStore;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use std::collections::HashMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,8 +14,6 @@ use std::time::Duration;
 use types::block::{self, FRAMED_BLOCK_BYTES};
 use types::placement::Epoch;
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
 use types::{ChunkId, DiskId, GroupId, ShardKey};
 
 /// A fault of a disk.

@@ -20,15 +20,15 @@ use client::{
     PutError, StoredObject, Upload,
 };
 use futures::TryStreamExt;
+use messages::metadata::{
+    Bucket, ListParts, LookupRange, ObjectLock, SelectedPart, Tags, UploadedPart, WallTime,
+    WriteCondition,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use types::placement::{Disk, Epoch, Group, GroupMember, GroupState, GroupTable};
 use types::profile::{DiskClass, Profile};
 use types::size::{ByteCount, ByteOffset, MIB};
-use types::wire::metadata::{
-    Bucket, ListParts, LookupRange, ObjectLock, SelectedPart, Tags, UploadedPart, WallTime,
-    WriteCondition,
-};
 use types::{Attributes, DiskId, GroupId, NodeId, ObjectKey, VersionId};
 
 /// A client with a cluster in memory.

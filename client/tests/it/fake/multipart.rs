@@ -2,15 +2,15 @@
 
 use super::objects::{Piece, Version, length_of};
 use super::state::State;
+use messages::metadata::{
+    AbortUpload, CommitPart, CompleteUpload, CopyPart, CreateUpload, ListParts, ListUploads,
+    MetadataError, PartPage, Tags, Upload, UploadEntry, UploadPage, UploadedPart, WallTime,
+};
 use std::collections::BTreeMap;
 use types::attributes::Checksum;
 use types::id::VersionId;
 use types::name::ObjectKey;
 use types::size::ByteCount;
-use types::wire::metadata::{
-    AbortUpload, CommitPart, CompleteUpload, CopyPart, CreateUpload, ListParts, ListUploads,
-    MetadataError, PartPage, Tags, Upload, UploadEntry, UploadPage, UploadedPart, WallTime,
-};
 
 /// An unfinished upload.
 pub(super) struct Pending {

@@ -1,6 +1,11 @@
 //! Versions of objects in memory: committed, copied, tagged, deleted, located.
 
 use super::state::{Lie, State};
+use messages::metadata::{
+    CommitObject, CopyObject, CopySource, DeleteObject, LocatedObject, Lookup, LookupRange,
+    MAX_EXTENTS, MetadataError, ObjectVersion, SetTags, Tags, Versioning, WallTime, WriteCondition,
+    WrittenLocation,
+};
 use std::ops::Range;
 use types::Attributes;
 use types::id::{BlobId, VersionId};
@@ -9,11 +14,6 @@ use types::name::ObjectKey;
 use types::placement::GroupTable;
 use types::secret::DataKey;
 use types::size::{ByteCount, ByteOffset, MIB};
-use types::wire::metadata::{
-    CommitObject, CopyObject, CopySource, DeleteObject, LocatedObject, Lookup, LookupRange,
-    MAX_EXTENTS, MetadataError, ObjectVersion, SetTags, Tags, Versioning, WallTime, WriteCondition,
-    WrittenLocation,
-};
 
 /// Shorter extents may not be shared.
 const LEAST_SHARED: u64 = MIB;

@@ -2,6 +2,9 @@
 
 use super::state::{Lie, State, unavailable};
 use futures::FutureExt;
+use messages::metadata::{
+    Bucket, CommitObject, Lookup, MetadataError, MetadataFuture, WallTime, WrittenLocation,
+};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -9,9 +12,6 @@ use tokio::sync::watch;
 use types::id::{BucketId, TenantId, VersionId};
 use types::placement::GroupTable;
 use types::profile::Profile;
-use types::wire::metadata::{
-    Bucket, CommitObject, Lookup, MetadataError, MetadataFuture, WallTime, WrittenLocation,
-};
 
 pub(crate) struct Service {
     state: Mutex<State>,

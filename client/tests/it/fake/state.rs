@@ -4,17 +4,17 @@
 use super::multipart::Pending;
 use super::objects::{Blob, Version};
 use super::versions::NamedVersion;
+use messages::metadata::{
+    CommitObject, DeletedObject, Lookup, MetadataError, Tags, Versioning, WallTime, WriteLease,
+    WrittenLocation,
+};
+use messages::usage::ExceededQuota;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use types::id::{BlobId, ChunkId, GroupId, LeaseId, RequestId, SessionId, VersionId};
 use types::name::ObjectKey;
 use types::placement::GroupTable;
 use types::secret::DataKey;
 use types::size::ByteCount;
-use types::wire::metadata::{
-    CommitObject, DeletedObject, Lookup, MetadataError, Tags, Versioning, WallTime, WriteLease,
-    WrittenLocation,
-};
-use types::wire::usage::ExceededQuota;
 
 /// How the answers to later lookups of an object are wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

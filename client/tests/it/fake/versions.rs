@@ -1,13 +1,13 @@
 //! The names of versions in memory, and delete markers.
 
 use super::state::State;
-use types::id::VersionId;
-use types::name::ObjectKey;
-use types::size::ByteCount;
-use types::wire::metadata::{
+use messages::metadata::{
     DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, MetadataError,
     ObjectVersion, SetTags, VersionEntry, VersionPage, VersionTags, Versioning, WallTime,
 };
+use types::id::VersionId;
+use types::name::ObjectKey;
+use types::size::ByteCount;
 
 #[derive(Clone, Copy)]
 pub(super) struct NamedVersion {

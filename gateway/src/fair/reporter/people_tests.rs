@@ -4,13 +4,13 @@ use super::*;
 use crate::auth::caller::{Caller, Requester, tests::credential};
 use crate::fair::Meter;
 use client::Share;
+use messages::accounts::AccessKeyState;
+use messages::metadata::WallTime;
+use messages::roles::{Claims, SessionCredential};
+use messages::shares::{MAX_PERSON_NAME, Measure, PersonReport};
 use std::cell::Cell;
 use std::task::{Context, Poll, Waker};
 use tokio::time::advance;
-use types::wire::accounts::AccessKeyState;
-use types::wire::metadata::WallTime;
-use types::wire::roles::{Claims, SessionCredential};
-use types::wire::shares::{MAX_PERSON_NAME, Measure, PersonReport};
 
 /// Whose ceiling the leader answers with. It is 20 a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,10 +7,10 @@ use super::MAX_LINES;
 use crate::s3::protocol::version::parse_version;
 use crate::xml;
 use bytes::Bytes;
+use messages::metadata::{DatasetIdentity, LookupRange, ObjectVersion};
 use s3s::{S3Error, S3ErrorCode};
 use serde::Deserialize;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{DatasetIdentity, LookupRange, ObjectVersion};
 use types::{BucketName, ObjectKey};
 
 /// What precedes the first line if an editor has saved the list.

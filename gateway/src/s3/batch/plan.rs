@@ -14,11 +14,11 @@ use crate::s3::protocol::error::{ToS3, custom_error, is_bucket_changed, range_no
 use client::{GetError, LocatedRange};
 use futures::future::join_all;
 use http::StatusCode;
+use messages::metadata::LookupRange;
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use std::collections::HashMap;
 use std::sync::Arc;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::LookupRange;
 use types::{BucketName, ObjectKey};
 
 /// How often a member is looked up if its shard is replaced meanwhile.

@@ -4,7 +4,7 @@
 //! GET /corpus?audit[&key=train/17.tar][&user=ada][&since=TIME][&until=TIME][&reads][&after=NEXT]
 //! ```
 //!
-//! The answer is a [`BucketReportPage`](types::wire::trail::BucketReportPage) in JSON. The metadata servers leave out
+//! The answer is a [`BucketReportPage`](messages::trail::BucketReportPage) in JSON. The metadata servers leave out
 //! every reader whose label the owner's access key does not dominate.
 
 use crate::auth::action::GET_BUCKET_LOGGING;
@@ -15,9 +15,9 @@ use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::{Response, typed};
 use client::BucketError;
+use messages::metadata::MetadataError;
+use messages::trail::{AuditFilter, AuditRow, parse_time};
 use s3s::{S3Result, s3_error};
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{AuditFilter, AuditRow, parse_time};
 
 /// What a request asks for.
 struct AuditQuery {

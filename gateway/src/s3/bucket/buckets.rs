@@ -12,9 +12,9 @@ use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::response::{self, Response, WithHeaders, no_content, ok};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use messages::metadata::Bucket;
 use s3s::S3Result;
 use s3s::dto::{BucketLocationConstraint, GetBucketLocationOutput, ListBucketsOutput};
-use types::wire::metadata::Bucket;
 
 /// Buckets on a page, unless the client asks for fewer.
 const MAX_PAGE_BUCKETS: usize = 10_000;
@@ -126,8 +126,8 @@ pub(crate) async fn release(call: &Call) -> S3Result<Response> {
 mod tests {
     use super::*;
     use crate::s3::protocol::request::bucket_name;
+    use messages::metadata::WallTime;
     use types::profile::DiskClass;
-    use types::wire::metadata::WallTime;
     use types::{BucketId, Label, Profile, TenantId};
 
     fn buckets(names: &[&str]) -> Vec<Bucket> {

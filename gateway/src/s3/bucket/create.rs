@@ -16,10 +16,10 @@ use crate::s3::protocol::tags::{self, MAX_BUCKET_TAGS};
 use crate::s3::sharing::{ACL_HEADERS, public_lists_not_allowed, store_bucket_list};
 use client::BucketError;
 use http::header::LOCATION;
+use messages::metadata::{BucketSetting, Tags};
 use s3s::dto::{CreateBucketConfiguration, Tagging};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::acl::Acl;
-use types::wire::metadata::{BucketSetting, Tags};
 
 const OWNERSHIP_HEADER: &str = "x-amz-object-ownership";
 

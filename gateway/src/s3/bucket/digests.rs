@@ -6,9 +6,9 @@ use crate::s3::gate::{Access, Listing};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::paging::page_limit;
 use crate::s3::protocol::response::{self, Response};
+use messages::metadata::ObjectDigests;
 use s3s::S3Result;
 use serde_json::{Value, json};
-use types::wire::metadata::ObjectDigests;
 
 pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     let listing = Listing {

@@ -4,10 +4,10 @@ use crate::checksum;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::KeyEncoding;
 use crate::s3::sharing::Owners;
+use messages::metadata::WallTime;
 use s3s::dto::{ChecksumAlgorithm, ChecksumType, CommonPrefix, ETag, Object, ObjectStorageClass};
 use types::attributes::{self, ChecksumKind};
 use types::size::ByteCount;
-use types::wire::metadata::WallTime;
 use types::{ObjectKey, StorageClass};
 
 /// How a response shows its entries.

@@ -5,8 +5,8 @@ use super::settings::{Setting, UnsetAnswer};
 use super::{fixed_settings, lifecycle, notification, policy};
 use crate::s3::protocol::document::Document;
 use crate::s3::protocol::{cors_rules, default_encryption, ownership};
+use messages::metadata::BucketSetting;
 use s3s::dto::PublicAccessBlockConfiguration;
-use types::wire::metadata::BucketSetting;
 
 pub(crate) static ABAC: Setting = Setting::new(
     "s3:GetBucketAbac",

@@ -14,9 +14,9 @@ use crate::s3::protocol::paging::{KeyEncoding, MAX_PAGE_ENTRIES, page_limit};
 use crate::s3::protocol::response::{self, Response};
 use crate::s3::sharing::Owners;
 use crate::xml;
+use messages::metadata::{ListEntry, ListPage};
 use s3s::S3Result;
 use s3s::dto::{CommonPrefix, ListObjectsOutput, ListObjectsV2Output, Object};
-use types::wire::metadata::{ListEntry, ListPage};
 
 /// The only optional attribute of S3. Nothing is archived here, so no object has it.
 const RESTORE_STATUS: &str = "RestoreStatus";
@@ -223,9 +223,9 @@ fn check_optional_attributes(names: &[&str]) -> S3Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::metadata::WallTime;
     use types::ObjectKey;
     use types::size::ByteCount;
-    use types::wire::metadata::WallTime;
 
     fn object(key: &str) -> ListEntry {
         ListEntry::Object {

@@ -20,14 +20,14 @@ use crate::s3::protocol::response::{self, Response};
 use crate::s3::protocol::version::parse_version;
 use crate::s3::protocol::version_headers::version_text;
 use crate::s3::sharing::Owners;
+use messages::metadata::{
+    ListEntry, ListPage, ObjectVersion, VersionEntry, VersionPage, VersionPosition, Versioning,
+};
 use s3s::S3Result;
 use s3s::dto::{ListObjectVersionsOutput, Object};
 use s3s::xml::{SerResult, Serialize, SerializeContent, Serializer};
 use std::io::Write;
 use types::VersionId;
-use types::wire::metadata::{
-    ListEntry, ListPage, ObjectVersion, VersionEntry, VersionPage, VersionPosition, Versioning,
-};
 
 pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     let (key_marker, version_marker) = (
@@ -238,10 +238,10 @@ fn position(entry: &VersionEntry, id: Option<VersionId>) -> Option<VersionPositi
 mod tests {
     use super::*;
     use crate::s3::protocol::document::serialize;
+    use messages::metadata::WallTime;
     use s3s::dto::Owner;
     use types::ObjectKey;
     use types::size::ByteCount;
-    use types::wire::metadata::WallTime;
 
     const ID: ObjectVersion = ObjectVersion::Id(VersionId::new([0xab; 16]));
 

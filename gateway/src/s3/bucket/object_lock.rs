@@ -10,12 +10,12 @@ use crate::s3::protocol::error::{ToS3, custom_error};
 use crate::s3::protocol::lock::{mode_name, parse_mode};
 use crate::s3::protocol::response::{Response, ok, xml};
 use http::StatusCode;
+use messages::metadata::{BucketLock, DefaultRetention, RetentionPeriod};
 use s3s::dto::{
     DefaultRetention as DefaultRetentionElement, ObjectLockConfiguration, ObjectLockEnabled,
     ObjectLockRetentionMode, ObjectLockRule,
 };
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
-use types::wire::metadata::{BucketLock, DefaultRetention, RetentionPeriod};
 
 pub(crate) async fn get(call: &Call) -> S3Result<Response> {
     let permit = call

@@ -8,10 +8,10 @@ use crate::s3::call::Call;
 use crate::s3::gate::{Access, Permit, Whole};
 use crate::s3::protocol::document::{Document, write_document};
 use crate::s3::protocol::response::{Response, XML, typed};
-use crate::text::decode_text;
 use policy::{Policy, PolicyKind};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use types::acl::Acl;
+use types::text::decode_text;
 
 /// The feature level from which every gateway reads a policy that names a data set version. An earlier one would fail
 /// every request to the bucket.

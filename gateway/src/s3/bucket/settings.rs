@@ -21,8 +21,8 @@ use crate::s3::protocol::ownership::{ObjectOwnership, shares_without_lists};
 use crate::s3::protocol::response::{Response, WithHeaders, XML, no_content, ok, typed};
 use client::BucketError;
 use http::StatusCode;
+use messages::metadata::{BucketSetting, MetadataError};
 use s3s::{S3ErrorCode, S3Result};
-use types::wire::metadata::{BucketSetting, MetadataError};
 
 /// A setting. [`known_settings`](super::known_settings) has all of them.
 pub(crate) struct Setting {

@@ -6,11 +6,11 @@ use crate::s3::gate::{Access, Whole};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{Response, ok, xml};
 use client::BucketError;
+use messages::metadata::{MetadataError, Versioning};
 use s3s::dto::{
     BucketVersioningStatus, GetBucketVersioningOutput, MFADelete, VersioningConfiguration,
 };
 use s3s::{S3ErrorCode, S3Result, s3_error};
-use types::wire::metadata::{MetadataError, Versioning};
 
 pub(crate) async fn get(call: &Call) -> S3Result<Response> {
     let permit = call

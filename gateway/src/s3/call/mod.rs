@@ -20,6 +20,7 @@ use crate::s3::protocol::version::requested_version;
 use client::{FairTurns, Turn};
 use document_reader::DocumentReader;
 use http::HeaderMap;
+use messages::metadata::BucketSetting;
 use s3s::{S3ErrorCode, S3Result};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -27,7 +28,6 @@ use tokio::sync::Semaphore;
 use types::ObjectKey;
 use types::VersionId;
 use types::lifecycle::LifecycleRules;
-use types::wire::metadata::BucketSetting;
 
 /// How often an operation is tried if its object or its parts change meanwhile. Then it is answered `OperationAborted`.
 pub(crate) const MAX_ATTEMPTS: usize = 8;

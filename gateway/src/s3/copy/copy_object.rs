@@ -33,6 +33,7 @@ use crate::s3::protocol::response::{Response, WithHeaders, xml};
 use crate::s3::protocol::storage_class;
 use crate::s3::protocol::version_headers::version_text;
 use client::{ObjectHead, PutError, StoredObject};
+use messages::metadata::{LookupRange, Tags, Versioning, WriteCondition};
 use s3s::dto::{ChecksumType, CopyObjectResult, ETag};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::sync::Arc;
@@ -40,7 +41,6 @@ use types::Attributes;
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::encryption::ObjectEncryption;
 use types::size::ByteCount;
-use types::wire::metadata::{LookupRange, Tags, Versioning, WriteCondition};
 
 const METADATA_DIRECTIVE: &str = "x-amz-metadata-directive";
 const TAGGING_DIRECTIVE: &str = "x-amz-tagging-directive";

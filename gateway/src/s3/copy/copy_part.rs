@@ -22,13 +22,13 @@ use crate::s3::protocol::part_number::requested_part;
 use crate::s3::protocol::response::{Response, WithHeaders, xml};
 use crate::s3::protocol::version_headers::version_text;
 use client::{ObjectHead, PutError};
+use messages::metadata::{LookupRange, Upload, WallTime};
 use s3s::crypto::{Checksum as _, Sha256};
 use s3s::dto::{CopyPartResult, ETag};
 use s3s::{S3ErrorCode, S3Result};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::encryption::ObjectEncryption;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{LookupRange, Upload, WallTime};
 
 /// The part to be written.
 struct PartTarget {

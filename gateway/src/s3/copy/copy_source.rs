@@ -17,12 +17,12 @@ use crate::s3::protocol::request::{Request, bucket_name, malformed, object_key};
 use crate::s3::protocol::version::parse_version;
 use client::{Download, GetError, ObjectHead, Upload};
 use futures::StreamExt;
+use messages::metadata::LookupRange;
 use s3s::dto::CopySource as Named;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use types::BucketName;
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::size::ByteCount;
-use types::wire::metadata::LookupRange;
 
 /// The header with the source, and its condition key.
 pub(crate) const COPY_SOURCE: &str = "x-amz-copy-source";

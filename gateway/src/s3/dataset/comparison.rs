@@ -5,14 +5,14 @@ use crate::s3::call::Call;
 use crate::s3::gate::{Access, Listing, Permit, Whole};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::request::object_key;
+use messages::metadata::ObjectState;
+use messages::metadata::{
+    ChangePosition, ChangeScope, ChangedObject, DigestPage, ListEntry, ObjectDigests,
+};
 use s3s::S3Result;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
 use types::BucketId;
-use types::wire::metadata::ObjectState;
-use types::wire::metadata::{
-    ChangePosition, ChangeScope, ChangedObject, DigestPage, ListEntry, ObjectDigests,
-};
 
 /// Objects of each version that are looked at for one answer, at most.
 const MAX_PAGES: usize = 20;

@@ -11,10 +11,10 @@ use crate::s3::protocol::error::ERASED;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{self, Response};
 use futures::{StreamExt, stream};
+use messages::metadata::ListEntry;
 use s3s::S3Result;
 use serde_json::json;
 use std::sync::Arc;
-use types::wire::metadata::ListEntry;
 use types::{BucketName, ObjectKey};
 
 /// Objects that are copied for one answer.

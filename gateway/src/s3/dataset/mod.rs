@@ -29,11 +29,11 @@ use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::request::{Request, bucket_name, object_key};
 use crate::s3::protocol::response::{self, Response, no_content, typed};
 use client::BucketError;
+use messages::metadata::{ChangeScope, Dataset, DatasetDescription};
 use s3s::{S3Error, S3Result, s3_error};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use types::wire::metadata::{ChangeScope, Dataset, DatasetDescription};
 
 /// The parameter that all of them have.
 const PARAMETER: &str = "dataset";

@@ -10,9 +10,9 @@ use crate::s3::gate::{Access, Permit, SeenBucket, Whole};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{self, Response};
 use client::BucketError;
+use messages::metadata::MetadataError;
 use s3s::{S3Result, s3_error};
 use std::sync::Arc;
-use types::wire::metadata::MetadataError;
 
 const READ: Action = Action::read("s3:GetLifecycleConfiguration");
 const CHANGE: Action = Action::write("s3:PutLifecycleConfiguration");

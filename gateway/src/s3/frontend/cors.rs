@@ -24,10 +24,10 @@ use http::header::{
     VARY,
 };
 use http::{Method, StatusCode};
+use messages::metadata::{Bucket, BucketSetting};
 use s3s::{Body, HttpResponse, S3Error, S3Result};
 use std::sync::Arc;
 use types::Label;
-use types::wire::metadata::{Bucket, BucketSetting};
 
 /// Lookups for requests whose signature is not checked yet. Anybody can send them, so they must not crowd out others.
 const MAX_LOOKUPS: usize = 64;

@@ -10,11 +10,11 @@ use crate::auth::label_names;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderName, HeaderValue};
+use messages::AccountService;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::AccountService;
 use types::{Label, LabelCatalogue};
 
 pub(crate) const LABEL: HeaderName = HeaderName::from_static("x-strongroom-label");

@@ -39,12 +39,12 @@ use error_document::error_response;
 use form::FormAnswer;
 use http::{HeaderValue, Method, header};
 use label_header::{LABEL, LabelHeader};
+use messages::origin::{Origins, RequestOrigin};
+use messages::trail::RefusedRequest;
 use s3s::{Body, S3Error, S3Result, s3_error};
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 use tracing::Instrument;
-use types::wire::origin::{Origins, RequestOrigin};
-use types::wire::trail::RefusedRequest;
 
 static HOST_ID_HEADER: LazyLock<HeaderValue> =
     LazyLock::new(|| HeaderValue::try_from(HOST_ID.as_str()).expect("base64 is a header value"));

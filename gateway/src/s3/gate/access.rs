@@ -3,9 +3,9 @@
 use crate::auth::action::Action;
 use crate::s3::protocol::customer_key::OBJECT_KEY;
 use crate::s3::protocol::request::{Request, joined_header};
+use messages::metadata::{ObjectLock, ObjectVersion, Tags};
 use serde::{Deserialize, Serialize};
 use types::encryption::ObjectEncryption;
-use types::wire::metadata::{ObjectLock, ObjectVersion, Tags};
 use types::{Attributes, ObjectKey, VersionId};
 
 /// The change of an access that reads, or that says nothing about what it writes.

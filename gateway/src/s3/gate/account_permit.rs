@@ -8,11 +8,11 @@ use crate::auth::action::CREATE_BUCKET;
 use crate::auth::caller::Caller;
 use crate::s3::protocol::error::ToS3;
 use client::{BucketError, NewBucket};
+use messages::metadata::Bucket;
 use s3s::S3Result;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::BucketName;
-use types::wire::metadata::Bucket;
 
 /// An access in the caller's account that was allowed.
 pub(crate) struct AccountPermit {

@@ -16,13 +16,13 @@ use crate::http::client_source::ClientConnection;
 use crate::s3::protocol::request::Request;
 use client::Client;
 use http::{HeaderMap, HeaderName};
+use messages::metadata::{Bucket, ObjectVersion};
+use messages::origin::{Origins, RequestOrigin};
+use messages::trail::RefusedRequest;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use types::TenantId;
-use types::wire::metadata::{Bucket, ObjectVersion};
-use types::wire::origin::{Origins, RequestOrigin};
-use types::wire::trail::RefusedRequest;
 
 /// Begin the `x-amz-*` headers that no policy can ask for: user metadata, secrets, and what only a change may say.
 const OMITTED_HEADERS: [&str; 4] = [

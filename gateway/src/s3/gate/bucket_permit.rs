@@ -7,14 +7,14 @@ use crate::auth::caller::Requester;
 use crate::auth::label_names;
 use crate::s3::protocol::error::ToS3;
 use client::{BucketError, ListError};
-use s3s::S3Result;
-use types::wire::accounts::AccessKeyState;
-use types::wire::metadata::{
+use messages::accounts::AccessKeyState;
+use messages::metadata::{
     Bucket, BucketLock, BucketSetting, Dataset, DatasetDescription, DatasetStaging, DigestPage,
     ListObjects, ListPage, ListUploads, ListVersions, Tags, UploadPage, VersionPage,
     VersionPosition, Versioning,
 };
-use types::wire::trail::{AuditFilter, BucketReport, BucketReportPage};
+use messages::trail::{AuditFilter, BucketReport, BucketReportPage};
+use s3s::S3Result;
 use types::{Label, LabelCatalogue, ObjectKey, VersionId};
 
 impl Permit<Whole> {

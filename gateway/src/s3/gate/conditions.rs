@@ -10,10 +10,10 @@ use crate::s3::protocol::headers::{document_date, exact_timestamp, exact_wall_ti
 use crate::s3::protocol::lock::{hold_name, mode_name};
 use crate::s3::protocol::request::joined_header;
 use crate::s3::protocol::version_headers::version_text;
+use messages::metadata::Tags;
 use policy::Context;
 use std::time::SystemTime;
 use types::encryption::key_name;
-use types::wire::metadata::Tags;
 
 /// Begins the keys for the tags that an object has.
 pub(super) const EXISTING_TAGS: &str = "s3:existingobjecttag/";
@@ -186,9 +186,9 @@ mod tests {
     use crate::auth::signature::SignatureScope;
     use crate::s3::protocol::request::object_key;
     use http::HeaderMap;
+    use messages::metadata::{ObjectVersion, Retention, RetentionMode, WallTime};
     use std::time::Duration;
     use types::TenantId;
-    use types::wire::metadata::{ObjectVersion, Retention, RetentionMode, WallTime};
 
     /// A policy reads from an access what AWS documents for each key, and nothing where the access says nothing.
     /// Method: a table of keys for a listing, a version, and a part of an upload that was begun with tags and a lock.

@@ -19,15 +19,15 @@ use crate::auth::decision::{
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::version::version_in;
 use client::{GetError, RecalledBuckets};
+use messages::metadata::{
+    Bucket, BucketSetting, ListParts, LookupRange, ObjectGuards, ObjectVersion, Versioning,
+};
 use policy::{Decision, Policy};
 use s3s::S3Result;
 use std::sync::Arc;
 use types::TenantId;
 use types::acl::AclPermission;
 use types::profile::DiskClass;
-use types::wire::metadata::{
-    Bucket, BucketSetting, ListParts, LookupRange, ObjectGuards, ObjectVersion, Versioning,
-};
 
 /// A bucket that a caller's label lets it see. That alone allows nothing.
 pub(crate) struct SeenBucket {

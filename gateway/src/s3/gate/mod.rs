@@ -44,12 +44,12 @@ use access::{NO_CHANGE, Scope};
 use asker::Asker;
 use decision::{Answer, Place, Question};
 use http::StatusCode;
+use messages::metadata::DatasetIdentity;
+use messages::trail::RefusedRequest;
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use types::wire::metadata::DatasetIdentity;
-use types::wire::trail::RefusedRequest;
 use types::{BucketName, Label, ObjectKey};
 
 const DENIED: &str = "AccessDenied";

@@ -6,15 +6,15 @@ use crate::s3::protocol::version::version_in;
 use client::{
     DeleteError, Download, GetError, NewMultipartUpload, ObjectHead, PutError, StoredObject, Upload,
 };
+use messages::metadata::{
+    CopySource, DeletedObject, ListParts, LockChange, LookupRange, ObjectLock, ObjectVersion,
+    PartPage, Tags, VersionTags, Versioning, WriteCondition,
+};
 use types::acl::Acl;
 use types::attributes::{ChecksumAlgorithm, ChecksumKind};
 use types::encryption::ObjectEncryption;
 use types::secret::OutsideKey;
 use types::size::ByteCount;
-use types::wire::metadata::{
-    CopySource, DeletedObject, ListParts, LockChange, LookupRange, ObjectLock, ObjectVersion,
-    PartPage, Tags, VersionTags, Versioning, WriteCondition,
-};
 use types::{Attributes, ObjectKey, StorageClass, VersionId};
 
 impl Permit<Object> {

@@ -12,6 +12,7 @@ use crate::fair::Meter;
 use crate::s3::protocol::error::{ToS3, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::ownership::ObjectOwnership;
 use client::{Client, GetError, KnownBucket, PutError};
+use messages::metadata::{Bucket, DatasetDescription, DigestPage};
 use s3s::dto::Owner;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use seal::binding::BindingKey;
@@ -20,7 +21,6 @@ use std::sync::Arc;
 use types::StorageClass;
 use types::encryption::ObjectEncryption;
 use types::secret::OutsideKey;
-use types::wire::metadata::{Bucket, DatasetDescription, DigestPage};
 
 /// One access that was allowed, with its caller. Its methods are the data path.
 pub(crate) struct Permit<T> {

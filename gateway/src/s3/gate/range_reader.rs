@@ -7,8 +7,8 @@ use super::permit::Permit;
 use bytes::Bytes;
 use client::{GetError, LocatedRange, ObjectBody, ReadMemory, WantedRange};
 use futures::{StreamExt, stream};
+use messages::metadata::LookupRange;
 use std::sync::Arc;
-use types::wire::metadata::LookupRange;
 
 /// Locates and reads ranges for one request.
 pub(crate) struct RangeReader(Arc<Asker>);

@@ -15,11 +15,11 @@ use super::asker::Asker;
 use super::decision::SeenBucket;
 use crate::s3::protocol::error::{ToS3, is_bucket_changed};
 use client::{GetError, KnownBucket, RecalledBuckets};
+use messages::metadata::MetadataError;
 use parking_lot::MutexGuard;
 use s3s::{S3Error, S3Result};
 use std::sync::Arc;
 use types::BucketName;
-use types::wire::metadata::MetadataError;
 
 /// How a request finds the bucket in its URL.
 #[derive(Default)]

@@ -5,12 +5,12 @@
 
 use crate::s3::protocol::error::ToS3;
 use client::Client;
+use messages::metadata::{Bucket, BucketSetting};
 use parking_lot::Mutex;
 use s3s::S3Result;
 use std::collections::HashMap;
 use std::sync::Arc;
 use types::BucketId;
-use types::wire::metadata::{Bucket, BucketSetting};
 
 /// The length of all cached documents. Parsed, they take a few times as much.
 const MAX_CACHED_BYTES: usize = 8 << 20;

@@ -5,12 +5,12 @@ use crate::auth::decision::PublicAccess;
 use crate::s3::protocol::document::{DELETED_SETTING, parse_document};
 use crate::s3::protocol::ownership::ObjectOwnership;
 use client::Client;
+use messages::metadata::{Bucket, BucketSetting};
 use policy::{Policy, PolicyKind};
 use s3s::dto::PublicAccessBlockConfiguration;
 use s3s::{S3ErrorCode, S3Result};
 use std::sync::Arc;
 use types::acl::{Acl, Grantee};
-use types::wire::metadata::{Bucket, BucketSetting};
 
 /// All of a bucket's settings that decisions look at.
 pub(crate) struct AccessSettings {

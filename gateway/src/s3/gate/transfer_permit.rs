@@ -3,12 +3,12 @@
 use super::access::{Listing, Object, Whole};
 use super::permit::Permit;
 use crate::s3::protocol::error::ToS3;
-use s3s::S3Result;
-use types::wire::metadata::{
+use messages::metadata::{
     Arrival, BucketTransfers, ChangePage, ChangePosition, ChangeScope, Dataset, Export,
     ExportRecord, ExportSource, Import, KeyHistory, LeftOutObject, ListChanges, MirrorChange,
     MirrorStage, MirrorWork, PendingRewrite, ShardVerdict, WallTime, WantedExport,
 };
+use s3s::S3Result;
 use types::{BucketId, ObjectKey};
 
 impl Permit<Whole> {

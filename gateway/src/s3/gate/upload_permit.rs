@@ -4,13 +4,13 @@ use super::access::{Object, OpenUpload};
 use super::permit::Permit;
 use crate::s3::protocol::error::ToS3;
 use client::{GetError, ObjectHead, PutError, StoredObject, Upload as PartUpload};
-use s3s::{S3ErrorCode, S3Result};
-use types::attributes::Checksum;
-use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
+use messages::metadata::{
     ListParts, LookupRange, ObjectVersion, PartPage, SelectedPart, Upload, Versioning, WallTime,
     WriteCondition,
 };
+use s3s::{S3ErrorCode, S3Result};
+use types::attributes::Checksum;
+use types::size::{ByteCount, ByteOffset};
 use types::{Attributes, ObjectKey, StorageClass, VersionId};
 
 impl Permit<OpenUpload> {

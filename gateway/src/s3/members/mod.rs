@@ -22,6 +22,7 @@ use client::FairTurns;
 use client::GetError;
 use futures::StreamExt;
 use http::StatusCode;
+use messages::metadata::{ErasureObstacle, LookupRange, ObjectVersion};
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use scanner::Scanner;
@@ -37,7 +38,6 @@ pub(crate) use table::table_key;
 pub(crate) use tree::MemberError;
 use tree::{MAX_INDEX_BYTES, TooManyMembers, Tree};
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{ErasureObstacle, LookupRange, ObjectVersion};
 use types::{BucketId, ObjectKey, VersionId};
 
 /// The memory for all indexes together, as far as their names can be counted.

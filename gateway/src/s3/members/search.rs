@@ -5,8 +5,8 @@
 
 use super::scanner::Scanner;
 use super::tree::{MemberError, Node, Tree, Unreadable, plain_name};
+use messages::metadata::{Erasure, ErasureObstacle};
 use std::collections::BTreeSet;
-use types::wire::metadata::{Erasure, ErasureObstacle};
 
 /// The entries of some names, while a shard is scanned.
 #[derive(Default)]

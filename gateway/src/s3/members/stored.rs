@@ -9,11 +9,11 @@ use crate::s3::gate::{Object, Permit};
 use crate::s3::protocol::error::ToS3;
 use client::{GetError, ObjectHead};
 use futures::StreamExt;
+use messages::metadata::LookupRange;
 use parking_lot::{Mutex, MutexGuard};
 use s3s::S3Error;
 use std::collections::HashMap;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::LookupRange;
 
 /// A table, and the pages of it that were read.
 pub(super) struct StoredMembers {

@@ -31,13 +31,13 @@ use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::{self, Response, WithHeaders};
 use crate::xml;
 use client::PutError;
+use messages::metadata::ObjectVersion;
 use s3s::dto::{
     ChecksumType, CompleteMultipartUploadOutput, CompletedMultipartUpload, CompletedPart, ETag,
 };
 use s3s::{S3ErrorCode, S3Result};
 use types::Attributes;
 use types::size::ByteCount;
-use types::wire::metadata::ObjectVersion;
 
 /// The name of the event, after `ObjectCreated:`.
 const EVENT: &str = "CompleteMultipartUpload";

@@ -8,12 +8,12 @@ use crate::checksum::{self, kind_name};
 use crate::s3::protocol::checksum_fields;
 use crate::s3::protocol::request::single_header;
 use http::{HeaderMap, HeaderValue};
+use messages::metadata::{SelectedPart, UploadedPart};
 use s3s::dto::CompletedPart;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use seal::md5::Md5;
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::size::{ByteCount, GIB, MIB};
-use types::wire::metadata::{SelectedPart, UploadedPart};
 
 /// Every part except the last has at least this length, as on S3.
 const MIN_PART_LENGTH: ByteCount = ByteCount::new(5 * MIB);
@@ -246,8 +246,8 @@ impl ChecksumClaim {
 mod tests {
     use super::*;
     use crate::checksum::multipart::DEFAULT_CHOICE;
+    use messages::metadata::WallTime;
     use s3s::dto::ETag;
-    use types::wire::metadata::WallTime;
 
     /// Parts 1, 2 and 4. The first two have the smallest allowed length, and the last one is smaller.
     fn stored() -> Vec<UploadedPart> {

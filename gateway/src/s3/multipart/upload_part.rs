@@ -21,10 +21,10 @@ use crate::s3::protocol::part_number::{parse_part_marker, requested_part};
 use crate::s3::protocol::response::{self, Response, WithHeaders, ok};
 use crate::xml;
 use http::header::ETAG;
+use messages::metadata::UploadedPart;
 use s3s::dto::{ETag, ListPartsOutput, Part as ShownPart, StorageClass};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::attributes::ChecksumAlgorithm;
-use types::wire::metadata::UploadedPart;
 
 pub(crate) async fn upload(call: &Call, mut payload: Payload) -> S3Result<Response> {
     let declared = DeclaredBody::of(call.request.headers(), &payload)?;

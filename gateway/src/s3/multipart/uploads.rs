@@ -14,13 +14,13 @@ use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::{KeyEncoding, page_limit};
 use crate::s3::protocol::response::{self, Response, WithHeaders, no_content};
 use crate::xml;
+use messages::metadata::{Upload, UploadEntry, UploadPage};
 use s3s::dto::{
     ChecksumAlgorithm, ChecksumType, CommonPrefix, CreateMultipartUploadOutput, Initiator,
     ListMultipartUploadsOutput, MultipartUpload, Owner, StorageClass,
 };
 use s3s::{S3ErrorCode, S3Result};
 use types::VersionId;
-use types::wire::metadata::{Upload, UploadEntry, UploadPage};
 
 /// The names of a checksum choice in responses.
 pub(crate) fn checksum_names(

@@ -18,11 +18,11 @@ use crate::s3::protocol::response::{Response, ok, xml};
 use crate::s3::sharing::{
     ACL_HEADERS, check_disabled_list, check_new_list, shown_grants, store_bucket_list,
 };
+use messages::metadata::LookupRange;
 use s3s::dto::{AccessControlPolicy, GetBucketAclOutput};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::Attributes;
 use types::acl::Acl;
-use types::wire::metadata::LookupRange;
 
 pub(crate) async fn get_bucket(call: &Call) -> S3Result<Response> {
     let permit = call.permit(Access::new(GET_BUCKET_ACL, Whole)).await?;

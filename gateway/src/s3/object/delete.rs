@@ -22,6 +22,9 @@ use crate::s3::protocol::version_headers::version_text;
 use crate::xml;
 use client::DeleteError;
 use futures::{StreamExt, stream};
+use messages::metadata::{
+    DeletedObject, EtagMatch, ObjectVersion, Versioning, WallTime, WriteCondition,
+};
 use s3s::dto::{
     Delete, DeleteObjectsOutput, DeletedObject as ShownDeletion, ETagCondition, ObjectIdentifier,
     Timestamp, TimestampFormat,
@@ -29,9 +32,6 @@ use s3s::dto::{
 use s3s::{S3ErrorCode, S3Result};
 use std::sync::Arc;
 use types::size::ByteCount;
-use types::wire::metadata::{
-    DeletedObject, EtagMatch, ObjectVersion, Versioning, WallTime, WriteCondition,
-};
 
 /// Objects in one DeleteObjects document, as on S3.
 const MAX_OBJECTS: usize = 1000;

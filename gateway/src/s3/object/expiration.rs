@@ -8,12 +8,12 @@ use crate::s3::call::Call;
 use crate::s3::gate::{Object, Permit};
 use crate::s3::protocol::headers::{http_date, timestamp};
 use client::ObjectHead;
+use messages::metadata::{Tags, WallTime};
 use s3s::dto::Timestamp;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 use types::lifecycle::LifecycleRules;
 use types::size::ByteCount;
-use types::wire::metadata::{Tags, WallTime};
 
 pub(crate) const HEADER: &str = "x-amz-expiration";
 

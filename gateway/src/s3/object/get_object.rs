@@ -22,11 +22,11 @@ use crate::s3::protocol::response::{Response, WithHeaders, empty};
 use client::{Download, GetError, ObjectHead};
 use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, LAST_MODIFIED};
+use messages::metadata::LookupRange;
+use messages::metadata::MetadataError;
 use s3s::{S3Error, S3Result, s3_error};
 use std::ops::Range;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::LookupRange;
-use types::wire::metadata::MetadataError;
 
 /// Which bytes a request selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,11 +16,11 @@ use crate::s3::protocol::lock::{
     BYPASS, LEGAL_HOLD, MODE, UNTIL, hold_name, mode_name, parse_hold, parse_retention,
 };
 use crate::s3::protocol::response::{Response, WithHeaders, ok, xml};
+use messages::metadata::{Bucket, LockChange, LookupRange, ObjectLock};
 use s3s::dto::{
     ObjectLockLegalHold, ObjectLockLegalHoldStatus, ObjectLockRetention, ObjectLockRetentionMode,
 };
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
-use types::wire::metadata::{Bucket, LockChange, LookupRange, ObjectLock};
 
 pub(crate) async fn get_retention(call: &Call) -> S3Result<Response> {
     let retention = read(call, GET_OBJECT_RETENTION)

@@ -24,9 +24,9 @@ use crate::s3::protocol::request::Request;
 use crate::s3::protocol::{headers, storage_class, tags};
 use crate::s3::sharing::{self, ACL_HEADERS};
 use client::GetError;
+use messages::metadata::{LookupRange, WriteCondition};
 use s3s::S3Result;
 use types::Attributes;
-use types::wire::metadata::{LookupRange, WriteCondition};
 
 /// The headers of a new object that policies can ask for, beside those of its list.
 const HEADERS: [&str; 5] = [

@@ -16,12 +16,12 @@ use crate::s3::protocol::part_number::parse_part_marker;
 use crate::s3::protocol::response::{Response, WithHeaders, xml};
 use client::{GetError, ObjectHead};
 use http::header::LAST_MODIFIED;
+use messages::metadata::{LookupRange, PartPage};
 use s3s::dto::{
     Checksum as ShownChecksum, ChecksumType, ETag, GetObjectAttributesOutput,
     GetObjectAttributesParts, ObjectAttributes, ObjectPart, StorageClass,
 };
 use s3s::{S3ErrorCode, S3Result, s3_error};
-use types::wire::metadata::{LookupRange, PartPage};
 
 /// The attributes that a request asks for.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use crate::s3::gate::{Object, Permit};
 use crate::s3::protocol::error::ToS3;
 use client::{GetError, ObjectHead};
+use messages::metadata::LookupRange;
 use s3s::S3Result;
 use types::attributes::Checksum;
 use types::size::{ByteCount, ByteOffset, MIB};
-use types::wire::metadata::LookupRange;
 
 /// Every part but the last has at least this length.
 const MIN_PART_LENGTH: u64 = 5 * MIB;

@@ -18,8 +18,8 @@ use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::{Response, WithHeaders, ok};
 use http::header::ETAG;
+use messages::metadata::{ObjectLock, WriteCondition};
 use s3s::{S3Result, s3_error};
-use types::wire::metadata::{ObjectLock, WriteCondition};
 
 /// The longest body that is kept until its commit. Beside a longer one, the call that finds the bucket costs little.
 const MAX_KEPT_BYTES: usize = 256 << 10;

@@ -13,15 +13,15 @@ use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{self, Response};
 use client::ObjectHead;
 use futures::StreamExt;
+use messages::metadata::{
+    Erasure, ErasureObstacle, FILLER_NAME, LookupRange, ObjectVersion, PendingRewrite,
+    ShardVerdict, Tags, Versioning, WriteCondition,
+};
 use s3s::{S3ErrorCode, S3Result};
 use serde_json::json;
 use types::Attributes;
 use types::attributes::{ChecksumAlgorithm, WritePurpose};
 use types::encryption::ObjectEncryption;
-use types::wire::metadata::{
-    Erasure, ErasureObstacle, FILLER_NAME, LookupRange, ObjectVersion, PendingRewrite,
-    ShardVerdict, Tags, Versioning, WriteCondition,
-};
 
 const BLOCK: u64 = 512;
 

@@ -11,9 +11,9 @@ use crate::s3::gate::{Access, Change, Object, Permit, Whole};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{Response, WithHeaders, no_content, ok, xml};
 use crate::s3::protocol::tags::{MAX_BUCKET_TAGS, MAX_OBJECT_TAGS, parse_document, tag_set};
+use messages::metadata::{ObjectVersion, Tags};
 use s3s::dto::Tagging;
 use s3s::{S3Result, s3_error};
-use types::wire::metadata::{ObjectVersion, Tags};
 
 pub(crate) async fn get_object(call: &Call) -> S3Result<Response> {
     let object = call.object()?;

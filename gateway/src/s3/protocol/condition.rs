@@ -10,10 +10,10 @@ use super::request::Request;
 use crate::auth::signature::single_value;
 use client::PutError;
 use http::{HeaderMap, HeaderValue, header};
+use messages::metadata::{EtagMatch, WriteCondition};
 use s3s::dto::{ETag, ETagCondition, Timestamp, TimestampFormat};
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use types::Attributes;
-use types::wire::metadata::{EtagMatch, WriteCondition};
 
 /// The conditions of a GET or HEAD.
 #[derive(Default)]

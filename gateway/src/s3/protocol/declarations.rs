@@ -2,11 +2,11 @@
 
 use super::request::Request;
 use crate::error_details::invalid_argument;
+use messages::metadata::WallTime;
 use s3s::S3Result;
 use s3s::dto::TimestampFormat;
 use time::OffsetDateTime;
 use types::attributes::{Attributes, WritePurpose};
-use types::wire::metadata::WallTime;
 
 /// Of CompleteMultipartUpload: the SHA-256 of the whole object.
 const SHA256: &str = "x-strongroom-sha256";

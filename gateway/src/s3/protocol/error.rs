@@ -46,12 +46,12 @@ use crate::error_details::with_header;
 use crate::http::body_error::BodyError;
 use client::{BucketError, DeleteError, GetError, KeyRefusal, ListError, PutError};
 use http::{HeaderValue, StatusCode, header};
+use messages::metadata::{MetadataError, ObjectVersion, WallTime};
+use messages::usage::ExceededQuota;
 use s3s::{S3Error, S3ErrorCode, StdError, s3_error};
 use std::borrow::Cow;
 use std::error::Error;
 use types::size::ByteCount;
-use types::wire::metadata::{MetadataError, ObjectVersion, WallTime};
-use types::wire::usage::ExceededQuota;
 
 /// The message if a lock forbids a change.
 pub(crate) const LOCKED: &str = "Access Denied because object protected by object lock.";

@@ -5,12 +5,12 @@ use super::request::{Request, malformed};
 use super::{declarations, storage_class};
 use crate::checksum;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use messages::metadata::WallTime;
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use std::time::{Duration, SystemTime};
 use types::Attributes;
 use types::attributes::ContentHeaders;
-use types::wire::metadata::WallTime;
 
 /// Limit of user metadata, names and values together, as on S3.
 const MAX_USER_METADATA_BYTES: usize = 2 << 10;

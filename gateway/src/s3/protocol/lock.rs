@@ -3,10 +3,10 @@
 use super::headers::exact_wall_time;
 use super::request::Request;
 use crate::error_details::invalid_argument;
+use messages::metadata::{LegalHold, ObjectLock, Retention, RetentionMode};
 use s3s::dto::{ObjectLockRetention, Timestamp, TimestampFormat};
 use s3s::{S3ErrorCode, S3Result};
 use std::time::SystemTime;
-use types::wire::metadata::{LegalHold, ObjectLock, Retention, RetentionMode};
 
 pub(crate) const MODE: &str = "x-amz-object-lock-mode";
 pub(crate) const UNTIL: &str = "x-amz-object-lock-retain-until-date";

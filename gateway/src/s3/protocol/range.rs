@@ -3,8 +3,8 @@
 
 use crate::auth::signature::single_value;
 use http::HeaderMap;
+use messages::metadata::LookupRange;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::LookupRange;
 
 /// No object is as long.
 const MAX_NUMBER: u64 = i64::MAX as u64;

@@ -7,11 +7,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{CONTENT_TYPE, IntoHeaderName};
 use http::{HeaderMap, HeaderValue, StatusCode};
+use messages::metadata::ObjectVersion;
 use s3s::dto::Timestamp;
 use s3s::xml::Serialize;
 use s3s::{Body, S3Result};
 use std::sync::LazyLock;
-use types::wire::metadata::ObjectVersion;
 
 /// The head of a response, and its body.
 pub(crate) type Response = http::Response<Body>;

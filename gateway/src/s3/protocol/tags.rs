@@ -5,10 +5,10 @@
 
 use crate::error_details::invalid_argument;
 use crate::query::{percent_decode_bytes, percent_encode};
+use messages::metadata::Tags;
 use s3s::dto::{Tag, Tagging};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use std::collections::HashSet;
-use types::wire::metadata::Tags;
 
 /// Tags of one object, as on S3.
 pub(crate) const MAX_OBJECT_TAGS: usize = 10;

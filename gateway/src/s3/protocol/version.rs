@@ -7,9 +7,9 @@
 use super::request::Request;
 use super::version_headers::NULL_VERSION;
 use crate::error_details::invalid_argument;
+use messages::metadata::{Bucket, ObjectVersion, Versioning};
 use s3s::{S3ErrorCode, S3Result};
 use types::VersionId;
-use types::wire::metadata::{Bucket, ObjectVersion, Versioning};
 
 /// The version in the query of a request. `None`: it names none.
 pub(crate) fn requested_version(request: &Request) -> S3Result<Option<ObjectVersion>> {
@@ -55,8 +55,8 @@ pub(crate) fn version_in(
 mod tests {
     use super::super::version_headers::*;
     use super::*;
+    use messages::metadata::WallTime;
     use types::profile::DiskClass;
-    use types::wire::metadata::WallTime;
     use types::{BucketId, BucketName, Label, Profile, TenantId};
 
     const ID: VersionId = VersionId::new([0xab; 16]);

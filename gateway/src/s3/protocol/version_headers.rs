@@ -1,9 +1,9 @@
 //! Versions and delete markers in the headers of responses.
 
 use http::{HeaderMap, HeaderValue, header};
+use messages::metadata::{ObjectVersion, WallTime};
 use s3s::{S3Error, S3ErrorCode};
 use std::time::{Duration, UNIX_EPOCH};
-use types::wire::metadata::{ObjectVersion, WallTime};
 
 pub(super) const NULL_VERSION: &str = "null";
 

@@ -13,12 +13,12 @@ use crate::s3::protocol::encryption::Method;
 use crate::s3::protocol::request::object_key;
 use crate::s3::protocol::response::{self, Response};
 use futures::stream;
-use s3s::{S3Result, s3_error};
-use serde_json::{Value, json};
-use types::wire::metadata::{
+use messages::metadata::{
     Arrival, ChangePosition, ChangedObject, EXACT_ERASURE_LEVEL, Erasure, KeyHistory, ObjectState,
     RecordIdentity,
 };
+use s3s::{S3Result, s3_error};
+use serde_json::{Value, json};
 use types::{Attributes, ObjectKey};
 
 /// An erased object or a rewritten shard, and the number of a version that shows it.

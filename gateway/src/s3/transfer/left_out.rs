@@ -8,14 +8,14 @@ use crate::s3::call::Call;
 use crate::s3::gate::{Object, Permit, Whole};
 use crate::s3::protocol::error::ToS3;
 use client::GetError;
+use messages::metadata::{
+    EXACT_ERASURE_LEVEL, ExportSource, LeftOutObject, LeftOutReason, LookupRange, ObjectState,
+};
 use parking_lot::Mutex;
 use s3s::{S3Error, S3Result};
 use std::sync::Arc;
 use types::ObjectKey;
 use types::encryption::{NamedKeyUse, ObjectEncryption};
-use types::wire::metadata::{
-    EXACT_ERASURE_LEVEL, ExportSource, LeftOutObject, LeftOutReason, LookupRange, ObjectState,
-};
 
 /// A transfer of replication at feature level 9 or above.
 pub(super) struct Omissions {

@@ -40,13 +40,13 @@ use crate::s3::gate::{Access, Permit, Whole};
 use crate::s3::protocol::error::transfer_refused;
 use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::response::{self, Response};
-use s3s::{S3Error, S3Result, s3_error};
-use serde::Deserialize;
-use serde_json::{Value, json};
-use types::wire::metadata::{
+use messages::metadata::{
     BucketTransfers, EXACT_ERASURE_LEVEL, ExportRecord, LeftOutObject, LeftOutSummary,
     MAX_HEADER_BYTES, MirrorStatus, ReplicationLag, ReplicationRound, WallTime, WantedExport,
 };
+use s3s::{S3Error, S3Result, s3_error};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 /// Transfers name versions, so they take the permission for that.
 async fn permit_transfer(call: &Call) -> S3Result<Permit<Whole>> {

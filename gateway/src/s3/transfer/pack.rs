@@ -8,14 +8,14 @@
 //! An object that was uploaded in parts has an entry for each part, so it has the same parts at the receiver.
 
 use bytes::Bytes;
+use messages::metadata::ObjectState;
+use messages::metadata::{ObjectLock, PackPlace, Tags, WallTime};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use types::attributes::Checksum;
 use types::codec;
 use types::encryption::ObjectEncryption;
 use types::size::ByteCount;
-use types::wire::metadata::ObjectState;
-use types::wire::metadata::{ObjectLock, PackPlace, Tags, WallTime};
 use types::{Attributes, ObjectKey};
 
 /// The most entries of a pack.

@@ -11,15 +11,15 @@ use crate::s3::gate::{Access, Change, Listing, Need, Object, Permit, SeenBucket}
 use crate::s3::protocol::error::ToS3;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use messages::metadata::ObjectState;
+use messages::metadata::{
+    ChangePosition, ChangeScope, ChangedObject, LeftOutObject, LeftOutReason, LookupRange,
+    UploadedPart,
+};
 use s3s::{S3Error, S3Result};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use types::encryption::ObjectEncryption;
-use types::wire::metadata::ObjectState;
-use types::wire::metadata::{
-    ChangePosition, ChangeScope, ChangedObject, LeftOutObject, LeftOutReason, LookupRange,
-    UploadedPart,
-};
 use types::{BucketId, ObjectKey, VersionId};
 
 /// A pack ends before an entry that would take it past this. A longer entry has a pack of its own.

@@ -15,12 +15,12 @@ use crate::s3::call::{Call, Payload, take_turn};
 use crate::s3::protocol::response::{self, Response};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt, stream};
+use messages::metadata::{MirrorStage, MirrorWork, PackPlace};
 use s3s::{S3Error, S3Result};
 use seal::transfer::{PackOpener, TransferKey};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use types::VersionId;
-use types::wire::metadata::{MirrorStage, MirrorWork, PackPlace};
 
 /// Small entries that are admitted in one call. The write queue has room for as many of the longest kind.
 const ADMITTED_TOGETHER: usize = 64;

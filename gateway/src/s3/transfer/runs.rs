@@ -7,7 +7,7 @@ use super::plan::PlannedEntry;
 use crate::s3::gate::{PermittedRange, RangeReader};
 use bytes::Bytes;
 use client::LocatedRange;
-use types::wire::metadata::LookupRange;
+use messages::metadata::LookupRange;
 
 /// Objects up to this length are read ahead.
 pub(super) const SMALL_BYTES: u64 = 256 << 10;
@@ -95,8 +95,8 @@ fn is_small(entry: &Entry) -> bool {
 mod tests {
     use super::*;
     use crate::s3::transfer::pack::PackedObject;
+    use messages::metadata::{ObjectLock, Tags, WallTime};
     use types::size::ByteCount;
-    use types::wire::metadata::{ObjectLock, Tags, WallTime};
 
     fn planned(length: u64) -> PlannedEntry {
         let object = PackedObject {

@@ -19,6 +19,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
+use messages::metadata::{LookupRange, ObjectLock, PackPlace, WallTime};
 use s3s::{Body, S3Error, S3ErrorCode, S3Result, StdError};
 use seal::transfer::{Message, PackSealer, TransferKey};
 use serde_json::json;
@@ -26,7 +27,6 @@ use std::sync::Arc;
 use types::attributes::ChecksumAlgorithm;
 use types::codec;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{LookupRange, ObjectLock, PackPlace, WallTime};
 
 const READ_AHEAD: usize = 32;
 const RUNS_AHEAD: usize = 6;

@@ -11,9 +11,9 @@ use crate::s3::gate::{Permit, Whole};
 use crate::s3::protocol::encryption::Method;
 use crate::s3::protocol::error::ToS3;
 use futures::{StreamExt, stream};
+use messages::metadata::{ChangePosition, ChangedObject, LookupRange, MirrorStage, PackPlace};
 use s3s::{S3ErrorCode, S3Result};
 use types::encryption::ObjectEncryption;
-use types::wire::metadata::{ChangePosition, ChangedObject, LookupRange, MirrorStage, PackPlace};
 
 /// Keys in one step.
 const PAGE: u32 = 500;

@@ -15,13 +15,13 @@ use crate::s3::protocol::part_number::MAX_PART_NUMBER;
 use bytes::Bytes;
 use client::{GetError, ObjectHead, PutError, Upload};
 use futures::{Stream, TryStreamExt};
+use messages::metadata::{
+    CopySource, MirrorChange, ObjectLock, SelectedPart, Tags, WriteCondition,
+};
 use s3s::{S3ErrorCode, S3Result};
 use std::sync::Arc;
 use types::attributes::WritePurpose;
 use types::encryption::ObjectEncryption;
-use types::wire::metadata::{
-    CopySource, MirrorChange, ObjectLock, SelectedPart, Tags, WriteCondition,
-};
 use types::{Attributes, ObjectKey, VersionId};
 
 /// A mirror in one turn.

@@ -3,10 +3,10 @@
 pub(super) mod server;
 
 use super::*;
+use messages::accounts::AccessKeySecret;
+use messages::directories::PublicDocument;
 use server::{CERTIFICATE, Reply, Request, Server, element, encoded_entry, result};
 use std::sync::Arc;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::PublicDocument;
 
 const BOB: &str = "uid=Bob,ou=people,dc=test";
 

@@ -3,13 +3,13 @@
 use super::stand_in::{DISCOVERY, StandIn, in_seconds, secret};
 use super::{assert_unreachable, refusal};
 use crate::openid::OpenIdProvider;
-use serde_json::json;
-use types::wire::directories::{
+use messages::directories::{
     DirectorySecrets, KeySetPlace, LoginClient, OpenIdSettings, PublicDocument,
 };
-use types::wire::sign_in::SignInRefusal::{
+use messages::sign_in::SignInRefusal::{
     ExpiredToken, InvalidToken, NoSuchDirectory, WrongAudience,
 };
+use serde_json::json;
 
 fn given(keys: impl ToString) -> KeySetPlace {
     KeySetPlace::Given(PublicDocument(keys.to_string()))

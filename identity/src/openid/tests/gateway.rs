@@ -8,9 +8,9 @@ use crate::openid::{IdentityKeys, IdentityProvider, claimed_issuer};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{EncodingKey, Header};
+use messages::sign_in::SignInRefusal::{ExpiredToken, InvalidToken, NoSuchDirectory};
 use serde_json::json;
 use std::fs;
-use types::wire::sign_in::SignInRefusal::{ExpiredToken, InvalidToken, NoSuchDirectory};
 
 fn provider(idp: &StandIn, authority: &str) -> IdentityProvider {
     let setting = format!("{}={}", idp.issuer, idp.address("/keys?key=hush"));

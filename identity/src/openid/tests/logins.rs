@@ -6,11 +6,11 @@ use crate::DEADLINE;
 use crate::openid::OpenIdProvider;
 use crate::openid::oauth::MAX_ANONYMOUS;
 use futures::future::join_all;
+use messages::directories::LoginClient;
+use messages::sign_in::SignInRefusal::{LoginEnded, Pending, TooFast, WrongAudience};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use types::wire::directories::LoginClient;
-use types::wire::sign_in::SignInRefusal::{LoginEnded, Pending, TooFast, WrongAudience};
 
 async fn start() -> (StandIn, OpenIdProvider) {
     let idp = StandIn::start().await;

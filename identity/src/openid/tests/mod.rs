@@ -6,9 +6,9 @@ mod logins;
 mod stand_in;
 
 use crate::IdentityError;
+use messages::sign_in::SignInRefusal;
 use std::fmt::Debug;
 use std::time::Duration;
-use types::wire::sign_in::SignInRefusal;
 
 /// Lets time pass for what is cached. The clock has to run while sockets are used.
 async fn pass(time: Duration) {

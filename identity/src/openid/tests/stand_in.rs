@@ -4,6 +4,8 @@ use crate::openid::OpenIdProvider;
 use crate::openid::provider::now;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use messages::accounts::AccessKeySecret;
+use messages::directories::{DirectorySecrets, KeySetPlace, OpenIdSettings, PublicDocument};
 use parking_lot::Mutex;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::ServerConfig;
@@ -16,8 +18,6 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::{DirectorySecrets, KeySetPlace, OpenIdSettings, PublicDocument};
 
 pub(super) const DISCOVERY: &str = "/.well-known/openid-configuration";
 /// A status for which no reply is ever sent.

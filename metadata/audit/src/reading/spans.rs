@@ -4,13 +4,13 @@
 //! same gaps as its records. That it is true rests on the server's word, so its records count as skipped.
 
 use super::{TrailCheck, TrailReading};
+use messages::metadata::WallTime;
+use messages::trail::{
+    AuditRecord, Handover, HandoverPart, Landmark, TrailPiece, TrailQuery, TrailSpan, WantedRecords,
+};
 use metadata_trail::chain::MAX_HANDOVERS;
 use std::collections::BTreeMap;
 use types::NodeId;
-use types::wire::metadata::WallTime;
-use types::wire::trail::{
-    AuditRecord, Handover, HandoverPart, Landmark, TrailPiece, TrailQuery, TrailSpan, WantedRecords,
-};
 
 impl TrailReading {
     /// The query for the next page of a member. From now on, the member may skip what is not wanted. `awaited` is

@@ -13,8 +13,8 @@
 //! | frames moved or repeated | a frame counts other records before it |
 //! | the end cut off | a known end is not reached |
 
+use messages::trail::TrailHead;
 use serde::{Deserialize, Serialize};
-use types::wire::trail::TrailHead;
 
 /// A trail is handed on at most so often. Whatever lies deeper is not read, and so becomes a gap.
 pub const MAX_HANDOVERS: usize = 100;

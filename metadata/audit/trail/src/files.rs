@@ -9,11 +9,11 @@
 use super::chain::TrailFrame;
 use super::compact::{self, CompactFile};
 use disk::DiskIo;
+use messages::trail::TrailHead;
 use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind, FrameSealer};
 use seal::{Provider, StorageKey};
 use std::io;
 use std::sync::Arc;
-use types::wire::trail::TrailHead;
 
 /// The most frequent one first.
 const KINDS: [FrameFileKind; 3] = [

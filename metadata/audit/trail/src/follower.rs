@@ -8,11 +8,11 @@
 
 use super::AuditTrail;
 use super::chain::TrailFrame;
+use messages::trail::{TrailPiece, TrailPosition};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::broadcast::{self, error::RecvError};
-use types::wire::trail::{TrailPiece, TrailPosition};
 
 /// New frames that wait for a slow reader. It finds others in the files.
 pub(super) const LIVE_FRAMES: usize = 16;

@@ -33,6 +33,7 @@ use chain::TrailFrame;
 use disk::DiskIo;
 use disk::WriteTimer;
 use files::{TrailFile, TrailSealing, file_name, file_numbers};
+use messages::trail::{TrailHead, TrailPiece, TrailPosition};
 use metadata_raft::frame_file::{FrameFileKind, FrameSealer};
 use packer::{Packer, PackingOrder};
 use parking_lot::Mutex;
@@ -42,7 +43,6 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use types::background::essential;
-use types::wire::trail::{TrailHead, TrailPiece, TrailPosition};
 use types::{ByteCount, NodeId};
 
 /// Appends that can wait for the writer. Further ones wait for a place in the queue.

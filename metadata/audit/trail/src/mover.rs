@@ -11,12 +11,12 @@
 use super::compact::CompactFile;
 use super::files::{TrailFile, file_name, file_numbers, intact};
 use super::{AuditTrail, StoredTrail};
+use messages::metadata::WallTime;
 use metadata_raft::frame_file::FrameFileKind;
-use metadata_state::apply::DAY_MS;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-use types::wire::metadata::WallTime;
+use types::lifecycle::DAY_MS;
 use types::{ByteOffset, NodeId};
 
 /// Records that are kept for ever are locked for so long at a time. Nobody can shorten a lock, and operators may yet

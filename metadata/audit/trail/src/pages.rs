@@ -9,15 +9,13 @@ use super::files::{TrailFile, file_name, file_numbers, intact};
 use super::search::Search;
 use super::{AuditTrail, StoredTrail};
 use futures::future::join_all;
+use messages::trail::{TrailPage, TrailPiece, TrailPosition, TrailQuery, TrailSpan, WantedRecords};
 use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::trail::{
-    TrailPage, TrailPiece, TrailPosition, TrailQuery, TrailSpan, WantedRecords,
-};
 use types::{ByteCount, NodeId};
 
 /// After this many bytes, a page ends.

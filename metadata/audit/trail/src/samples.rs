@@ -4,9 +4,9 @@ use super::chain::{ChainBreak, ChainCheck};
 use super::*;
 use disk::BLOCK;
 use disk::sim::SimDisk;
-use types::wire::metadata::WallTime;
-use types::wire::origin::RequestOrigin;
-use types::wire::trail::{AuditRecord, TrailPiece, TrailQuery, WantedRecords};
+use messages::metadata::WallTime;
+use messages::origin::RequestOrigin;
+use messages::trail::{AuditRecord, TrailPiece, TrailQuery, WantedRecords};
 use types::{BucketId, VersionId, codec};
 
 pub(super) const OWN: NodeId = NodeId::new(1);

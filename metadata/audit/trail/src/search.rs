@@ -1,10 +1,8 @@
 //! Decides which segments a reader needs. No I/O.
 
 use super::compact::{Recorder, SegmentSummary};
+use messages::trail::{HandoverPart, Landmark, TrailPiece, TrailQuery, TrailSpan, WantedRecords};
 use types::NodeId;
-use types::wire::trail::{
-    HandoverPart, Landmark, TrailPiece, TrailQuery, TrailSpan, WantedRecords,
-};
 
 /// A query to the trail of a server.
 pub(super) struct Search {

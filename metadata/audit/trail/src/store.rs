@@ -5,10 +5,10 @@ use bytes::Bytes;
 use disk::{Buffer, File, IoFuture};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::metadata::WallTime;
 use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind, FrameSealer};
 use std::io;
 use std::sync::Arc;
-use types::wire::metadata::WallTime;
 use types::{ByteCount, ByteOffset, NodeId};
 
 /// A call to a [`TrailStore`] under way.

@@ -6,8 +6,8 @@ use super::*;
 use ::disk::BLOCK;
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use futures::future::join_all;
+use messages::trail::TrailPiece;
 use types::ByteOffset;
-use types::wire::trail::TrailPiece;
 
 fn record(number: u32) -> Vec<Vec<u8>> {
     vec![number.to_be_bytes().to_vec()]

@@ -15,12 +15,12 @@ use crate::packer::PackingOrder;
 use crate::{Append, TrailError, TrailState};
 use disk::WriteTimer;
 use disk::{BLOCK, Buffer, DiskIo};
+use messages::trail::TrailHead;
 use metadata_raft::frame_file::{self, FrameError, FrameFile, FrameFileKind};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::{broadcast, mpsc, watch};
-use types::wire::trail::TrailHead;
 use types::{ByteCount, ByteOffset};
 
 /// Records in one frame, unless a single append has more.

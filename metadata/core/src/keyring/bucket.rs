@@ -6,6 +6,7 @@
 use super::KeyError;
 use super::sealed_values::{PartFacts, UploadFacts};
 use bytes::Bytes;
+use messages::metadata::{BucketSetting, DatasetDescription, DatasetIdentity, Tags};
 use metadata_state::queries::stale_rows::ResealPosition;
 use metadata_state::tables::{ManifestEntry, ManifestRow};
 use seal::key::random_data_key;
@@ -22,7 +23,6 @@ use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::secret::DataKey;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{BucketSetting, DatasetDescription, DatasetIdentity, Tags};
 
 /// One version of one bucket's key.
 pub struct BucketKey {

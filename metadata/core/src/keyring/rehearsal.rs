@@ -1,6 +1,7 @@
 //! Opens everything that is sealed in the rows of a restored server, to show that its backup is of use.
 
 use super::{Keyring, Resealer};
+use messages::metadata::StoredSetting;
 use metadata_state::queries::versions::{self, VersionCursor};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -9,7 +10,6 @@ use metadata_state::tables::{
 };
 use std::collections::BTreeMap;
 use types::name::ObjectKey;
-use types::wire::metadata::StoredSetting;
 
 /// What was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

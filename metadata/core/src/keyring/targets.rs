@@ -2,12 +2,12 @@
 
 use super::{KeyError, Keyring};
 use bytes::Bytes;
+use messages::copies::CopyHolder;
+use messages::destruction::DestructionTarget;
 use metadata_state::tables::DestructionRow;
 use seal::access_key::{self, AccountKey, PolicyContext};
 use serde::{Deserialize, Serialize};
 use types::codec;
-use types::wire::copies::CopyHolder;
-use types::wire::destruction::DestructionTarget;
 
 /// What is sealed. Rows stay for ever, so fields are only added.
 #[derive(Serialize, Deserialize)]

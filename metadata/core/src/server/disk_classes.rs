@@ -4,13 +4,13 @@
 
 use super::Core;
 use crate::known_settings::KnownSettings;
+use messages::metadata::MetadataError;
 use metadata_state::feature_level;
 use metadata_state::placement::disk_weights::is_fallback;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{GROUPS, LAYOUTS};
 use std::sync::Arc;
 use types::profile::DiskClass;
-use types::wire::metadata::MetadataError;
 use types::{Attributes, Profile, StorageClass};
 
 impl Core {

@@ -4,12 +4,12 @@
 //! level there is no log of events.
 
 use super::Core;
+use messages::events::{Event, EventKind, LoggedEvent, MAX_LISTED_EVENTS};
+use messages::metadata::MetadataError;
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
 use metadata_state::tables::{Descending, EVENTS, TableKey};
 use std::time::Duration;
-use types::wire::events::{Event, EventKind, LoggedEvent, MAX_LISTED_EVENTS};
-use types::wire::metadata::MetadataError;
 
 /// How long a caller waits for its event. Some commands of operators have to work without a quorum.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);

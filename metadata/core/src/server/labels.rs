@@ -2,14 +2,14 @@
 
 use super::Core;
 use crate::errors::unexpected_reply;
+use messages::labels::{GuardedChange, LabelLoad};
+use messages::metadata::MetadataError;
 use metadata_state::command::{ClusterCommand, Command, LabelWord};
 use metadata_state::feature_level;
 use metadata_state::queries::label_names::label_change;
 use metadata_state::reply::Reply;
 use metadata_state::tables::LABEL_NAMES;
 use types::label_catalogue::LabelEntry;
-use types::wire::labels::{GuardedChange, LabelLoad};
-use types::wire::metadata::MetadataError;
 use types::{Label, LabelCatalogue};
 
 impl Core {

@@ -1,10 +1,10 @@
 //! The feature level: which commands every server can read.
 
 use super::Core;
+use messages::metadata::MetadataError;
 use metadata_state::command::{Command, RaiseLevel};
 use metadata_state::feature_level;
 use std::sync::atomic::Ordering;
-use types::wire::metadata::MetadataError;
 
 impl Core {
     /// The feature level of buckets and objects.

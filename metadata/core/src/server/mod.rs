@@ -20,6 +20,7 @@ use crate::known_settings::KnownSettings;
 use ca::Credentials;
 use clock::{Clock, ClockReading};
 use jobs::{Job, Jobs, Leader, Schedule};
+use messages::metadata::MetadataError;
 use metadata_raft::RaftNode;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::{ClusterCommand, Command, Proposal};
@@ -30,7 +31,6 @@ use std::any::Any;
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use types::wire::metadata::MetadataError;
 
 /// Why jobs that delete have to wait.
 pub const DELETIONS_HELD: &str = "deletions are held since a restore or a crash";

@@ -4,12 +4,12 @@ use super::Core;
 use crate::errors::{report_damaged, unopened};
 use crate::keyring::BucketKey;
 use crate::keyring::targets::DestroyedTarget;
+use messages::metadata::{BucketSetting, MetadataError};
 use metadata_state::store::Store;
 use metadata_state::tables::{SEALED_TARGETS, TableKey};
 use seal::row;
 use std::sync::Arc;
 use types::id::BucketId;
-use types::wire::metadata::{BucketSetting, MetadataError};
 
 impl Core {
     /// The key that seals a row.

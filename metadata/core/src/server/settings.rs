@@ -2,8 +2,8 @@
 
 use super::Core;
 use crate::known_settings::KnownSettings;
+use messages::metadata::MetadataError;
 use types::cluster_settings::Setting;
-use types::wire::metadata::MetadataError;
 
 impl Core {
     /// The settings as of the last read. Nothing may be removed by them, since they may be old.

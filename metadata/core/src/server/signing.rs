@@ -2,8 +2,8 @@
 
 use super::Core;
 use ca::{Credentials, Identity};
+use messages::metadata::{ListLine, ListSignature, MetadataError};
 use types::ClusterId;
-use types::wire::metadata::{ListLine, ListSignature, MetadataError};
 
 impl Core {
     /// From now on, this server signs lists with this certificate.

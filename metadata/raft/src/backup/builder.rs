@@ -14,10 +14,10 @@ use crate::storage::snapshot::{
 };
 use crate::type_config::{AppliedMark, LogPosition};
 use futures::future::LocalBoxFuture;
+use messages::metadata::WallTime;
 use seal::{RingKey, StorageKey};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use types::wire::metadata::WallTime;
 use types::{ByteCount, codec};
 
 const LOG_PREFIX: &str = "log-";

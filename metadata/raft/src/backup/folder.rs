@@ -1,13 +1,13 @@
 //! The folder of a backup: its files, its description, and how backups are found.
 
 use super::{BackupError, io_error_at};
+use messages::metadata::WallTime;
+use messages::recoding::BackupSpan;
+use messages::recovery::{BackupSummary, RecoveryKeyId};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
-use types::wire::metadata::WallTime;
-use types::wire::recoding::BackupSpan;
-use types::wire::recovery::{BackupSummary, RecoveryKeyId};
 use types::{ChunkId, ClusterId};
 
 /// The file with the [`BackupDescription`].

@@ -16,6 +16,8 @@ use crate::storage::snapshot::{PART_BYTES, SnapshotError, SnapshotStore, encode_
 use crate::type_config::{AppliedMark, LogId, LogPosition, Membership, StoredMembership, Vote};
 use disk::DiskIo;
 use futures::future::LocalBoxFuture;
+use messages::metadata::WallTime;
+use messages::recovery::RecoveryPublicKey;
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::{is_clear_before, open_destruction};
 use metadata_state::restore::access_list::{AccessList, OpenAccessListError};
@@ -31,8 +33,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use types::wire::metadata::WallTime;
-use types::wire::recovery::RecoveryPublicKey;
 use types::{ByteCount, NodeId};
 
 /// How many ring keys may have followed the newest one that a restore has.

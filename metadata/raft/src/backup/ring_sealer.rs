@@ -1,11 +1,11 @@
 //! Makes and uses keys of buckets during a restore, when no server runs yet.
 
 use bytes::Bytes;
+use messages::metadata::BucketSetting;
 use metadata_state::restore::bucket_sealer::BucketSealer;
 use seal::row::{self, RowKey};
 use seal::{Kek, Provider, RingKey, wrap};
 use types::id::BucketId;
-use types::wire::metadata::BucketSetting;
 
 /// Seals as the highest feature level does, which a restored cluster has.
 pub struct RingSealer<'a> {

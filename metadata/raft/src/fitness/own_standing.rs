@@ -10,12 +10,12 @@
 use crate::fitness::{HANGS_AFTER, SLOW_FACTOR, Standing};
 use crate::time::millis;
 use disk::WriteTimer;
+use messages::trouble::{Complaint, Symptom, Vitals};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use types::wire::trouble::{Complaint, Symptom, Vitals};
 
 /// Faster writes are never slow, whatever the peers take.
 const SLOW_FROM: Duration = Duration::from_millis(50);

@@ -26,12 +26,12 @@
 use super::AppendOutcome;
 use crate::fitness::Standing;
 use crate::type_config::{Entry, LogId, LogPosition, StoredEntry, StoredVote, TypeConfig, Vote};
+use messages::metadata::WallTime;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
-use types::wire::metadata::WallTime;
 
 pub(super) const APPEND_PATH: &str = "/raft/append";
 pub(super) const VOTE_PATH: &str = "/raft/vote";
@@ -314,7 +314,7 @@ pub(crate) struct ServerCondition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) anew: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) row_cache: Option<types::wire::row_cache::RowCacheState>,
+    pub(crate) row_cache: Option<messages::row_cache::RowCacheState>,
     /// `None` from earlier builds, and while it waits for what it has lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) standing: Option<Standing>,
@@ -538,7 +538,7 @@ mod tests {
         });
         let resting = ServerCondition { standing, ..well };
         golden("condition-standing", &resting);
-        let padded = codec::encode(&types::wire::trouble::Padded::new(&resting));
+        let padded = codec::encode(&messages::trouble::Padded::new(&resting));
         assert_eq!(codec::decode::<ServerCondition>(&padded).unwrap(), resting);
         let vote = StoredVote::from(&vote);
         golden("anew", &LogRestart { wait: 71, vote });

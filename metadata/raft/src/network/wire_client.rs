@@ -17,6 +17,7 @@ use crate::type_config::{LogPosition, TypeConfig, Vote};
 use bytes::Bytes;
 use ca::{Credentials, Identity, PeerCertificate, Role};
 use futures::Stream;
+use messages::trouble::Padded;
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkV2, stream_append_sequential};
@@ -34,7 +35,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::trouble::Padded;
 use types::{ClusterId, HostAddress, NodeId};
 
 /// How long the answer to a vote, to entries or to a heartbeat may take. The peer may have to sync first. Openraft suggests

@@ -16,6 +16,7 @@ use crate::storage::snapshot::{SnapshotError, SnapshotStore};
 use crate::time::wall_now;
 use crate::type_config::StoredVote;
 use futures::future::BoxFuture;
+use messages::trouble::Padded;
 use metadata_state::feature_level;
 use parking_lot::{Mutex, MutexGuard};
 use rpc::{CallResponse, Incoming, PartError, PartReader, StatusCode, make_response};
@@ -26,7 +27,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use types::codec::{self, DecodeError};
-use types::wire::trouble::Padded;
 
 /// Longest call apart from snapshots. The longest entries that are sent at once fit into it.
 const LONGEST: usize = 32 << 20;

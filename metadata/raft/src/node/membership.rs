@@ -18,6 +18,7 @@ use crate::proposer::{LEASE_POLL, awaits_lease};
 use crate::time::millis;
 use crate::type_config::TypeConfig;
 use futures::future::BoxFuture;
+use messages::admin::{AddMemberProgress, MetadataMember};
 use metadata_state::store::StoreError;
 use metadata_state::tables::NODES;
 use openraft::async_runtime::instant::Instant;
@@ -26,7 +27,6 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{BasicNode, ChangeMembers, RaftMetrics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::wire::admin::{AddMemberProgress, MetadataMember};
 use types::{HostAddress, NodeId};
 
 /// A server counts as reachable if it has answered the leader within this many election timeouts.

@@ -5,14 +5,14 @@ use crate::node::RaftNode;
 use crate::peers::members::entries_behind;
 use disk::WriteTimer;
 use futures::future::{BoxFuture, join_all};
+use messages::admin::MetadataMember;
+use messages::checkup::{ReplicaCheck, ReplicaProgress};
+use messages::trouble::Vitals;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::NodeId;
-use types::wire::admin::MetadataMember;
-use types::wire::checkup::{ReplicaCheck, ReplicaProgress};
-use types::wire::trouble::Vitals;
 
 /// Between two questions to a server that is behind. A commit reaches a sound follower within this time.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);

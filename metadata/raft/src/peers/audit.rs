@@ -21,6 +21,9 @@ use crate::storage::throttle::Throttle;
 use crate::time::{millis, wall_now};
 use crate::type_config::EncodedProposal;
 use futures::future::join_all;
+use messages::admin::{AuditFinding, AuditReport, ServerAudit};
+use messages::metadata::WallTime;
+use messages::usage::WalkProgress;
 use metadata_state::command::{Command, Proposal};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
@@ -32,9 +35,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::ByteCount;
 use types::NodeId;
-use types::wire::admin::{AuditFinding, AuditReport, ServerAudit};
-use types::wire::metadata::WallTime;
-use types::wire::usage::WalkProgress;
 
 /// Rows of up to so many slices, 1 MiB, are verified before every audit.
 const FEW_SLICES: u64 = 16;

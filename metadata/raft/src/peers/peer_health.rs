@@ -22,6 +22,7 @@ use crate::storage::disk_space::DiskSpace;
 use crate::storage::snapshot::SnapshotStore;
 use crate::time::WallClock;
 use crate::type_config::{StoredVote, TypeConfig};
+use messages::trouble::Vitals;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +33,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 use types::NodeId;
 use types::background::essential;
-use types::wire::trouble::Vitals;
 
 /// How often a server asks the others.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,6 +5,13 @@ use super::users::cluster;
 use crate::limits::bounded_label;
 use bytes::Bytes;
 use identity::DirectoryClient;
+use messages::directories::{
+    ApprovedDirectory, Directory, DirectoryChange, DirectoryCheck, DirectorySecrets,
+    MAX_DIRECTORIES, MAX_PERSON_BYTES,
+};
+use messages::metadata::MetadataError;
+use messages::policies::PolicyRefusal;
+use messages::sign_in::DirectoryOffer;
 use metadata_core::errors::unexpected_reply;
 use metadata_core::random;
 use metadata_state::command::{ClusterCommand, DirectoryCommand};
@@ -18,13 +25,6 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::Arc;
-use types::wire::directories::{
-    ApprovedDirectory, Directory, DirectoryChange, DirectoryCheck, DirectorySecrets,
-    MAX_DIRECTORIES, MAX_PERSON_BYTES,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::policies::PolicyRefusal;
-use types::wire::sign_in::DirectoryOffer;
 use types::{Label, codec};
 use zeroize::Zeroizing;
 

@@ -3,6 +3,11 @@
 use super::Accounts;
 use super::users::{cluster, random_user_id};
 use bytes::Bytes;
+use messages::metadata::MetadataError;
+use messages::policies::{
+    HeldPolicy, MAX_DESCRIPTION_BYTES, MAX_USER_POLICY_BYTES, PolicyChange, PolicyHolder,
+    PolicyRefusal, is_policy_name, is_provider_name,
+};
 use metadata_core::keyring::accounts::description_of;
 use metadata_state::command::{ClusterCommand, PolicyCommand, SealedPolicy};
 use metadata_state::queries::policies::{
@@ -11,11 +16,6 @@ use metadata_state::queries::policies::{
 use metadata_state::store::{Store, StoreError};
 use seal::access_key::PolicyContext;
 use std::collections::BTreeMap;
-use types::wire::metadata::MetadataError;
-use types::wire::policies::{
-    HeldPolicy, MAX_DESCRIPTION_BYTES, MAX_USER_POLICY_BYTES, PolicyChange, PolicyHolder,
-    PolicyRefusal, is_policy_name, is_provider_name,
-};
 
 impl Accounts {
     pub(crate) async fn change_policies(&self, change: PolicyChange) -> Result<(), MetadataError> {

@@ -3,17 +3,17 @@
 use super::Accounts;
 use super::users::{cluster, owned_by, random_user_id};
 use bytes::Bytes;
+use messages::accounts::is_user_name;
+use messages::metadata::MetadataError;
+use messages::policies::{PolicyChange, PolicyRefusal};
+use messages::roles::{
+    MAX_DESCRIPTION_BYTES, MAX_ROLE_SESSION_SECONDS, MAX_TRUST_POLICY_BYTES, Role,
+};
 use metadata_core::keyring::accounts::{DESCRIPTION, TRUST};
 use metadata_state::command::{ClusterCommand, PolicyCommand, RoleCommand};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{ROLES, RoleRow};
 use seal::access_key::PolicyContext;
-use types::wire::accounts::is_user_name;
-use types::wire::metadata::MetadataError;
-use types::wire::policies::{PolicyChange, PolicyRefusal};
-use types::wire::roles::{
-    MAX_DESCRIPTION_BYTES, MAX_ROLE_SESSION_SECONDS, MAX_TRUST_POLICY_BYTES, Role,
-};
 
 /// The range of a role's limit for its sessions, as on AWS.
 const SESSION_LIMITS: std::ops::RangeInclusive<u32> = 3600..=MAX_ROLE_SESSION_SECONDS;

@@ -13,17 +13,17 @@ use super::directories::OpenDirectory;
 use super::temporary_keys::{Asker, TokenContent};
 use identity::openid::CLOCK_SKEW;
 use identity::{IdentityError, Person, Source};
+use messages::accounts::AccessKeySecret;
+use messages::directories::MappingRule;
+use messages::metadata::{MetadataError, WallTime};
+use messages::roles::{AssumedRole, is_session_name};
+use messages::sign_in::{
+    DeviceLogin, MAX_TICKET_BYTES, Proof, Renewal, SignIn, SignInRefusal, SignedIn,
+};
 use metadata_state::queries::grants::{Admission, Grant};
 use metadata_state::tables::{MappingDigest, ROLES, RoleRow, SignOutRow};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::MappingRule;
-use types::wire::metadata::{MetadataError, WallTime};
-use types::wire::roles::{AssumedRole, is_session_name};
-use types::wire::sign_in::{
-    DeviceLogin, MAX_TICKET_BYTES, Proof, Renewal, SignIn, SignInRefusal, SignedIn,
-};
 use types::{Label, LabelCatalogue};
 
 /// What tickets are sealed for. No access key has this id, because of the blank.

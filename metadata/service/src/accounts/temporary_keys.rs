@@ -11,6 +11,17 @@ pub(super) use tokens::TokenContent;
 pub(crate) use tokens::TokenKeys;
 
 use super::Accounts;
+use messages::accounts::{
+    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, PolicyDocument, User,
+};
+use messages::metadata::{MetadataError, WallTime};
+use messages::policies::{PolicyHolder, PolicyRefusal};
+use messages::roles::{
+    AssumedRole, Claims, DIRECTORY_KEY_PREFIX, FoundSession, IssuedSession,
+    MAX_CHAINED_SESSION_SECONDS, MAX_SESSION_POLICY_BYTES, MAX_SESSION_TOKEN_BYTES,
+    MAX_USER_SESSION_SECONDS, MIN_SESSION_SECONDS, NewSession, SessionCredential, SessionOrigin,
+    is_session_name,
+};
 use metadata_state::feature_level;
 use metadata_state::queries::grants::Grant;
 use metadata_state::queries::policies::{AppliedPolicy, policies_for_user, policies_of};
@@ -21,17 +32,6 @@ use serde::{Deserialize, Serialize};
 use types::codec;
 use types::id::TenantId;
 use types::label::Label;
-use types::wire::accounts::{
-    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, PolicyDocument, User,
-};
-use types::wire::metadata::{MetadataError, WallTime};
-use types::wire::policies::{PolicyHolder, PolicyRefusal};
-use types::wire::roles::{
-    AssumedRole, Claims, DIRECTORY_KEY_PREFIX, FoundSession, IssuedSession,
-    MAX_CHAINED_SESSION_SECONDS, MAX_SESSION_POLICY_BYTES, MAX_SESSION_TOKEN_BYTES,
-    MAX_USER_SESSION_SECONDS, MIN_SESSION_SECONDS, NewSession, SessionCredential, SessionOrigin,
-    is_session_name,
-};
 
 /// What a token says. Tokens of earlier builds stay valid, so fields are only added.
 #[derive(Serialize, Deserialize)]

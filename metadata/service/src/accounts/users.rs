@@ -9,6 +9,13 @@
 
 use super::Accounts;
 use bytes::Bytes;
+use messages::accounts::{
+    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, MAX_ACCESS_KEY_LENGTH,
+    NewAccessKey, PolicyDocument, User, is_access_key_id, is_user_name,
+};
+use messages::metadata::MetadataError;
+use messages::policies::UserGroup;
+use messages::trail::RefusedRequest;
 use metadata_core::errors::{unavailable, unexpected_reply};
 use metadata_core::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
 use metadata_core::random;
@@ -24,13 +31,6 @@ use seal::access_key::{AccessKeyContext, random_access_key};
 use std::time::Duration;
 use types::codec;
 use types::id::{BucketId, NodeId, TenantId};
-use types::wire::accounts::{
-    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, MAX_ACCESS_KEY_LENGTH,
-    NewAccessKey, PolicyDocument, User, is_access_key_id, is_user_name,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::policies::UserGroup;
-use types::wire::trail::RefusedRequest;
 
 /// Most disclosures that are remembered.
 const MAX_REMEMBERED_DISCLOSURES: usize = 100_000;

@@ -2,6 +2,7 @@
 
 use super::Destructions;
 use crate::walker::{Page, Walker, Walks};
+use messages::metadata::MetadataError;
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::queries::erasure::keys_after;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
@@ -11,7 +12,6 @@ use std::collections::BTreeSet;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::MetadataError;
 
 /// Most copies whose keys one walk through a bucket looks for.
 const MAX_WANTED: usize = 10_000;

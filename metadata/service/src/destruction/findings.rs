@@ -1,6 +1,10 @@
 //! Checks the records that operators name, and says what became of each target of a destruction.
 
 use super::Destructions;
+use messages::copies::CopyHolder;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{FILLER_NAME, MetadataError};
+use messages::records::{MAX_RECORD_VERSIONS, TargetFinding, TargetOutcome};
 use metadata_state::feature_level;
 use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::queue::{Queued, due_erasure, ready};
@@ -10,10 +14,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DESTRUCTIONS, ERASURE_OUTCOMES, OutcomeRow, TableKey};
 use std::collections::BTreeSet;
 use types::id::BucketId;
-use types::wire::copies::CopyHolder;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{FILLER_NAME, MetadataError};
-use types::wire::records::{MAX_RECORD_VERSIONS, TargetFinding, TargetOutcome};
 
 impl Destructions {
     /// Refuses a record whose key has never had one of its versions: nothing would be erased, and it would count as done.

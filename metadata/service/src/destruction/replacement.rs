@@ -2,6 +2,7 @@
 
 use super::Destructions;
 use bytes::Bytes;
+use messages::metadata::{CommitObject, Erasure, MetadataError, WallTime};
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::BucketKey;
 use metadata_core::random;
@@ -19,7 +20,6 @@ use types::attributes::{Attributes, Checksum};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteOffset;
-use types::wire::metadata::{CommitObject, Erasure, MetadataError, WallTime};
 
 /// A shard that a gateway has written without a member.
 pub(super) struct RewrittenShard {

@@ -1,6 +1,7 @@
 //! Tells gateways which version of a shard an erasure waits for, and takes their verdicts.
 
 use super::Destructions;
+use messages::metadata::{MetadataError, PendingRewrite, ShardVerdict};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::feature_level;
@@ -13,7 +14,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{HashedObject, KEPT_HEADS, TableKey};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{MetadataError, PendingRewrite, ShardVerdict};
 
 /// Where a gateway can read an object version.
 enum Place {

@@ -18,6 +18,7 @@ use super::Destructions;
 use super::targets::{TargetSearch, UnsealedTarget, unsealed_targets};
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
 use metadata_core::DELETIONS_HELD;
 use metadata_core::peer_calls::RingErasure;
 use metadata_core::rows::versions;
@@ -36,7 +37,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DELETED_BUCKETS, DROPPED_DATASETS, DestructionRow, KekRow, RING_KEY};
 use std::sync::Arc;
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
 
 /// Most buckets whose key is replaced or wrapped again in one round.
 const BUCKETS_AT_ONCE: usize = 64;

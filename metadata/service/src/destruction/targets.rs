@@ -9,6 +9,8 @@ use super::erasure::KeyWalk;
 use crate::walker::Walker;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::destruction::DestructionTarget;
+use messages::metadata::MetadataError;
 use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
 use metadata_state::feature_level;
@@ -18,8 +20,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, DestructionRow, SEALED_TARGETS};
 use std::sync::Arc;
 use tokio::time::Instant;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::MetadataError;
 
 /// Most buckets with copies that are named for one target. A command holds the row twice when it is sealed again.
 const MAX_HOLDERS: usize = 1000;

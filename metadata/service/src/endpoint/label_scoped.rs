@@ -9,19 +9,19 @@
 //! ```
 //!
 //! Every call over the network about buckets, objects, users and keys goes through here. Its declaration names, as its
-//! `scope`, the methods below that limit it ([`types::scoped_call`]).
+//! `scope`, the methods below that limit it ([`messages::scoped_call`]).
 
 use crate::server::MetadataServer;
+use messages::accounts::{AccessKeyInfo, Credential, NewAccessKey};
+use messages::metadata::{Bucket, BucketFence, CallRepetition, Lookup, MetadataError};
+use messages::named_keys::NamedKeyInfo;
+use messages::policies::PolicyHolder;
+use messages::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
+use messages::roles::{FoundSession, IssuedSession, SessionCredential};
+use messages::sign_in::{SignIn, SignedIn};
+use messages::usage::{BucketUsage, QuotaHolder};
 use std::sync::Arc;
 use types::label_catalogue::LabelEntry;
-use types::wire::accounts::{AccessKeyInfo, Credential, NewAccessKey};
-use types::wire::metadata::{Bucket, BucketFence, CallRepetition, Lookup, MetadataError};
-use types::wire::named_keys::NamedKeyInfo;
-use types::wire::policies::PolicyHolder;
-use types::wire::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
-use types::wire::roles::{FoundSession, IssuedSession, SessionCredential};
-use types::wire::sign_in::{SignIn, SignedIn};
-use types::wire::usage::{BucketUsage, QuotaHolder};
 use types::{BucketId, BucketName, Label, NodeId, RequestId, SessionId};
 
 /// No bucket has this id, since ids begin at 1.
@@ -39,9 +39,9 @@ pub(crate) struct LabelScoped {
     pub(crate) is_fence_checked: bool,
 }
 
-types::metadata_calls!(scoped by LabelScoped);
-types::account_calls!(scoped by LabelScoped);
-types::usage_calls!(scoped by LabelScoped);
+messages::metadata_calls!(scoped by LabelScoped);
+messages::account_calls!(scoped by LabelScoped);
+messages::usage_calls!(scoped by LabelScoped);
 
 impl CallRepetition for LabelScoped {
     fn repeats_calls(&self) -> bool {

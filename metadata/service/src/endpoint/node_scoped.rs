@@ -5,12 +5,12 @@
 //! server may replace the disks of a removed one.
 
 use crate::server::MetadataServer;
+use messages::healing::DiskProgress;
+use messages::metadata::MetadataError;
+use messages::upkeep::DiskCapacityReport;
+use messages::upkeep_news::SlotSizes;
 use std::sync::Arc;
 use types::placement::Disk;
-use types::wire::healing::DiskProgress;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::DiskCapacityReport;
-use types::wire::upkeep_news::SlotSizes;
 use types::{DiskId, NodeId};
 
 /// The upkeep service for one server's disks.
@@ -19,9 +19,9 @@ pub(crate) struct NodeScoped {
     pub(crate) node: NodeId,
 }
 
-types::upkeep_calls!(scoped by NodeScoped);
+messages::upkeep_calls!(scoped by NodeScoped);
 
-/// The steps that the declarations of the calls name as their `scope` ([`types::scoped_call`]).
+/// The steps that the declarations of the calls name as their `scope` ([`messages::scoped_call`]).
 impl NodeScoped {
     async fn own_id(&self, server: &mut NodeId) -> Result<(), MetadataError> {
         *server = self.node;

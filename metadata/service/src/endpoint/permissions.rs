@@ -1,10 +1,10 @@
 //! Which role may make which call. For the calls of services, their declarations say it.
 
 use ca::{Role, registered_role};
-use types::wire::calls::{CERTIFICATES_PATH, LEADER_PATH};
-use types::wire::certificates::CertificateRole;
-use types::wire::service::CallSpec;
-use types::wire::{
+use messages::calls::{CERTIFICATES_PATH, LEADER_PATH};
+use messages::certificates::CertificateRole;
+use messages::service::CallSpec;
+use messages::{
     account_calls, admin_calls, enrolment_calls, metadata_calls, upkeep_calls, usage_calls,
 };
 
@@ -42,9 +42,9 @@ pub(super) fn is_allowed(role: Role, path: &str, call: Option<&CallSpec>) -> boo
 mod tests {
     use super::*;
     use crate::request_router::ADMITTED_ROLES;
+    use messages::{all_calls, find_call};
     use metadata_audit::{audit_kind, audit_rule};
     use std::collections::BTreeSet;
-    use types::wire::{all_calls, find_call};
 
     /// Who may make a call, whether it may be repeated and how the audit records it change only on purpose.
     /// Method: a line for each call, and for paths that this build does not know, compared with

@@ -30,6 +30,22 @@ use crate::server::MetadataServer;
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
+use messages::calls::{
+    CERTIFICATES_PATH, ClusterView, LEADER_PATH, Leadership, RetrySafety, response_error,
+};
+use messages::certificates::CertificateRole;
+use messages::commit_batches::{
+    COMMITS_PATH, CommitAnswer, CommitAnswers, CommitBatch, MAX_COMMITS,
+};
+use messages::metadata::MetadataError;
+use messages::service::CallSpec;
+use messages::trouble::Padded;
+use messages::{
+    UpkeepService, account_calls, admin_calls, approval_calls, destruction_calls, directory_calls,
+    downtime_calls, enrolment_calls, event_calls, find_call, job_calls, label_calls,
+    metadata_calls, recoding_calls, recovery_calls, site_calls, trail_calls, upkeep_calls,
+    usage_calls,
+};
 use metadata_audit::PendingRecord;
 use metadata_core::peer_calls::{
     BACKUPS_PATH, ERASED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
@@ -42,22 +58,6 @@ use rpc::{CallResponse, ChannelBinding, Request, Service, StatusCode, make_respo
 use std::sync::Arc;
 use std::time::Duration;
 use types::codec;
-use types::wire::calls::{
-    CERTIFICATES_PATH, ClusterView, LEADER_PATH, Leadership, RetrySafety, response_error,
-};
-use types::wire::certificates::CertificateRole;
-use types::wire::commit_batches::{
-    COMMITS_PATH, CommitAnswer, CommitAnswers, CommitBatch, MAX_COMMITS,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::service::CallSpec;
-use types::wire::trouble::Padded;
-use types::wire::{
-    UpkeepService, account_calls, admin_calls, approval_calls, destruction_calls, directory_calls,
-    downtime_calls, enrolment_calls, event_calls, find_call, job_calls, label_calls,
-    metadata_calls, recoding_calls, recovery_calls, site_calls, trail_calls, upkeep_calls,
-    usage_calls,
-};
 
 /// Longest call. One call completes an upload of ten thousand parts.
 const MAX_CALL_BYTES: usize = 16 << 20;

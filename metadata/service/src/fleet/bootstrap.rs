@@ -2,6 +2,7 @@
 
 use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::apply::MAX_GROUPS;
 use metadata_state::command::{
@@ -18,7 +19,6 @@ use types::cluster_settings::Setting;
 use types::id::{DiskId, GroupId, NodeId};
 use types::placement::{Disk, Group, GroupMember};
 use types::profile::{DiskClass, Profile};
-use types::wire::metadata::MetadataError;
 
 /// Most groups that one command announces.
 const GROUPS_PER_COMMAND: usize = MAX_GROUPS;
@@ -337,11 +337,11 @@ fn summary(group: &Group) -> GroupSummary {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::metadata::WallTime;
     use metadata_state::command::Proposal;
     use types::codec;
     use types::placement::Epoch;
     use types::profile::MAX_SHARDS;
-    use types::wire::metadata::WallTime;
 
     fn length(command: Command) -> usize {
         let wall = WallTime(u64::MAX);

@@ -5,6 +5,8 @@
 //! server that has joined a slot since then judges again.
 
 use super::Fleet;
+use messages::metadata::MetadataError;
+use messages::upkeep::{ChunkCoverage, ChunkRange, CoveredRun, MAX_COVERED_RUNS};
 use metadata_state::apply::first_unissued_id;
 use metadata_state::queries::recoding::is_kept_whole;
 use metadata_state::queries::removals::removals_are_held;
@@ -18,8 +20,6 @@ use types::block::SEGMENT_BYTES;
 use types::id::{BlobId, ChunkId, GroupId};
 use types::manifest::ChunkRun;
 use types::placement::Slot;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::{ChunkCoverage, ChunkRange, CoveredRun, MAX_COVERED_RUNS};
 
 impl Fleet {
     pub(crate) async fn covered(

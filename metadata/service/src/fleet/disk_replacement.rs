@@ -9,6 +9,7 @@
 //! gets its share as any new disk does (`following.rs`).
 
 use super::Fleet;
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_core::run_to_completion;
 use metadata_state::apply::MAX_SWAPS;
@@ -22,7 +23,6 @@ use tokio::sync::OwnedMutexGuard;
 use types::background::essential;
 use types::id::{ChunkId, DiskId, GroupId};
 use types::placement::{Disk, Group};
-use types::wire::metadata::MetadataError;
 
 /// Groups that one command swaps. Few, so that the new disk gets writes soon. More than one, since clients fetch the
 /// group table after each command.

@@ -5,6 +5,8 @@ use super::disks_of_servers::removed_servers;
 use super::following::{LayoutMemory, LayoutRules};
 use super::healing::HealingMemory;
 use super::placement_index::PlacementIndex;
+use messages::admin::SlotMoveBlocker;
+use messages::upkeep::MoveTask;
 use metadata_state::placement::disk_weights::DiskWeights;
 use metadata_state::placement::move_planner::{self, BlockReason, SlotLayout};
 use metadata_state::placement::racks::Racks;
@@ -16,8 +18,6 @@ use tokio::time::Instant;
 use types::ByteCount;
 use types::id::{DiskId, GroupId};
 use types::placement::{Disk, Group, SlotMove};
-use types::wire::admin::SlotMoveBlocker;
-use types::wire::upkeep::MoveTask;
 use types::wording::plural;
 
 /// A disk that has been silent for this long gets no new slots.

@@ -6,14 +6,14 @@
 use super::Fleet;
 use super::healing::ABSENT_AFTER;
 use super::placement_index::PlacementIndex;
+use messages::healing::{DiskProgress, SoleCopy};
+use messages::metadata::MetadataError;
+use messages::upkeep_news::{MAX_SLOT_SIZES, SlotSizes};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use tokio::time::Instant;
 use types::ByteCount;
 use types::id::{DiskId, GroupId};
 use types::placement::Group;
-use types::wire::healing::{DiskProgress, SoleCopy};
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep_news::{MAX_SLOT_SIZES, SlotSizes};
 
 #[derive(Debug, Default)]
 pub(super) struct DiskSpace {

@@ -1,10 +1,10 @@
 //! What storage servers ask and report when they find an empty disk in one of their folders.
 
 use super::Fleet;
+use messages::events::EventKind;
+use messages::metadata::MetadataError;
 use types::DiskId;
 use types::cluster_settings::Setting;
-use types::wire::events::EventKind;
-use types::wire::metadata::MetadataError;
 
 impl Fleet {
     pub(crate) async fn admits_empty_disks(&self) -> Result<bool, MetadataError> {

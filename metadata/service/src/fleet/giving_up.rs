@@ -11,6 +11,10 @@ use super::wanted_chunks::chunks_with;
 use super::{Fleet, unreadable_uploads};
 use crate::recovery::disk_copy::disks::CopyDisks;
 use crate::recovery::disk_copy::placement::DiskMap;
+use messages::admin::UnreadableObject;
+use messages::disk_copy::{CopyCall, CopyError};
+use messages::metadata::MetadataError;
+use messages::recovery::GiveUpStep;
 use metadata_core::Core;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
@@ -26,10 +30,6 @@ use types::id::BucketId;
 use types::manifest::ChunkRun;
 use types::name::ObjectKey;
 use types::placement::Slot;
-use types::wire::admin::UnreadableObject;
-use types::wire::disk_copy::{CopyCall, CopyError};
-use types::wire::metadata::MetadataError;
-use types::wire::recovery::GiveUpStep;
 use types::{ByteCount, DiskId, Profile, ShardKey};
 
 /// The stored shards of a chunk, of which `parity` may be lost.

@@ -9,6 +9,8 @@
 use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
 use super::repair_tally::{RepairTally, TallyBuilder};
+use messages::metadata::MetadataError;
+use messages::upkeep::ClusterHealth;
 use metadata_core::run_to_completion;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BLOBS;
@@ -16,8 +18,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::cluster_settings::Setting;
 use types::id::DiskId;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::ClusterHealth;
 
 /// If this many blobs in a row are dead, there may be a living one. That errs on the safe side.
 const BLOBS_LOOKED_AT: usize = 1024;

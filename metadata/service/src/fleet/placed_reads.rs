@@ -2,9 +2,9 @@
 
 use super::Fleet;
 use super::placement_index::PlacementIndex;
+use messages::metadata::MetadataError;
 use metadata_state::store::{Store, StoreError};
 use std::sync::Arc;
-use types::wire::metadata::MetadataError;
 
 /// How often a read waits for the index to catch up, before commands have to wait for that.
 const MAX_CATCH_UPS: usize = 3;

@@ -1,6 +1,8 @@
 //! Counts what is recorded for repair and for deletion, a page of rows at a time.
 
 use super::placement_index::PlacementIndex;
+use messages::upkeep::{ClusterHealth, RepairBacklog};
+use messages::usage::WalkProgress;
 use metadata_raft::time::millis;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::time::cluster_time_ms;
@@ -13,8 +15,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{BlobId, ChunkId, DiskId, GroupId};
 use types::placement::{Group, Slot};
-use types::wire::upkeep::{ClusterHealth, RepairBacklog};
-use types::wire::usage::WalkProgress;
 
 /// Most rows that one read looks at.
 pub(crate) const PAGE_ROWS: usize = 4096;

@@ -10,14 +10,14 @@ use super::placement_index::PlacementIndex;
 use super::repair_tally::{END, PAGE_ROWS, RepairTally};
 use super::slot_moves::closing_epoch;
 use super::tasks::first_behind;
+use messages::metadata::MetadataError;
+use messages::upkeep::{MAX_TASKS, RepairTask, RunSlot};
 use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{ClusterCommand, EndMove};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{GROUP_EPOCHS, REPAIRS, REPLACEMENTS, TableKey};
 use std::sync::Arc;
 use types::id::{ChunkId, DiskId, GroupId};
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::{MAX_TASKS, RepairTask, RunSlot};
 
 /// The progress of the search for a disk's tasks.
 struct RepairSearch {

@@ -1,10 +1,10 @@
 //! Events for what the scrubs of storage servers find.
 
 use super::Fleet;
+use messages::events::EventKind::{Action, Failure};
+use messages::metadata::MetadataError;
+use messages::scrub::ScrubNews;
 use types::DiskId;
-use types::wire::events::EventKind::{Action, Failure};
-use types::wire::metadata::MetadataError;
-use types::wire::scrub::ScrubNews;
 
 impl Fleet {
     pub(crate) async fn note_scrub(

@@ -1,15 +1,15 @@
 //! Seals the list of who has access. Storage servers keep it for a restore.
 
 use super::Fleet;
+use messages::accounts::PolicyDocument;
+use messages::metadata::MetadataError;
+use messages::upkeep::SealedAccess;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::restore::access_list::{AccessHolders, AccessList};
 use metadata_state::restore::noted_buckets::{SettingDocuments, WantedSetting};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::accounts::PolicyDocument;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::SealedAccess;
 
 /// How long a list is used before the rows are read again. Longer, if reading them takes long.
 const READ_AGAIN: Duration = Duration::from_secs(1);

@@ -2,13 +2,13 @@
 
 use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
+use messages::admin::DiskSlots;
+use messages::metadata::MetadataError;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::tables::DELETION_HOLD;
 use types::id::{DiskId, NodeId};
-use types::wire::admin::DiskSlots;
-use types::wire::metadata::MetadataError;
 
 impl Fleet {
     /// Removes a server and its disks from the cluster. The disks must have no slots.

@@ -2,6 +2,8 @@
 
 use super::unreadable_objects::{RunJudge, all_unreadable};
 use super::wanted_chunks::chunks_with;
+use messages::admin::UnreadableObject;
+use messages::inventory::{DiskInventory, SlotInventory};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::GROUPS;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,8 +11,6 @@ use std::ops::Range;
 use types::manifest::ChunkRun;
 use types::placement::{Group, Slot};
 use types::profile::Profile;
-use types::wire::admin::UnreadableObject;
-use types::wire::inventory::{DiskInventory, SlotInventory};
 use types::{ByteCount, DiskId, GroupId};
 
 /// The shards that the disks have. Any disk counts, since a restore follows slots that have moved.

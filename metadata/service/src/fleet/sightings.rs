@@ -5,13 +5,13 @@
 
 use super::Fleet;
 use super::absence::{Absence, absence_between};
+use messages::checkup::Part;
+use messages::metadata::MetadataError;
+use messages::redundancy::{DiskContent, DiskLoss};
+use messages::upkeep::{ClusterHealth, DiskCapacityReport};
 use metadata_state::tables::{DISK_CONTENTS, DiskContentRow};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
-use types::wire::checkup::Part;
-use types::wire::metadata::MetadataError;
-use types::wire::redundancy::{DiskContent, DiskLoss};
-use types::wire::upkeep::{ClusterHealth, DiskCapacityReport};
 use types::{ByteCount, DiskId};
 
 /// Further absences are dropped until these are in the rows.

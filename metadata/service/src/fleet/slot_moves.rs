@@ -18,6 +18,9 @@ use super::disk_reports::{DiskReports, MoveGoals, TargetDisks};
 use super::placement_index::PlacementIndex;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::admin::{DiskSlots, SlotDistribution};
+use messages::metadata::MetadataError;
+use messages::upkeep::{DiskCapacityReport, MoveTask};
 use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{
     BeginMove, ClusterCommand, Command, EndMove, GroupSummary, NamespaceCommand,
@@ -36,9 +39,6 @@ use tokio::time::Instant;
 use types::id::{DiskId, GroupId};
 use types::placement::{Disk, Epoch, Group, Slot, SlotMove};
 use types::profile::DiskClass;
-use types::wire::admin::{DiskSlots, SlotDistribution};
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::{DiskCapacityReport, MoveTask};
 
 /// A round takes time for each group. So while the table stays the same and no slot has arrived, rounds are a second
 /// apart for each so many groups, up to [`LONGEST_REST`].

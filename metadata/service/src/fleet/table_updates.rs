@@ -2,13 +2,13 @@
 
 use super::Fleet;
 use super::placement_index::PlacementIndex;
+use messages::metadata::MetadataError;
+use messages::upkeep_news::{UpkeepNews, WaitingTasks};
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::shard_deletions::is_any_pending;
 use metadata_state::store::Store;
 use metadata_state::tables::REPAIRS;
 use types::placement::{GroupTable, TableUpdate};
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep_news::{UpkeepNews, WaitingTasks};
 
 impl Fleet {
     pub(crate) async fn group_table(

@@ -7,6 +7,8 @@
 use super::Fleet;
 use super::listed_groups::ListedGroups;
 use super::repair_tally::END;
+use messages::metadata::MetadataError;
+use messages::upkeep::{CompletedRepair, DeleteTask, MAX_TASKS, RunSlot};
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::queries::recoding::is_kept_whole;
 use metadata_state::queries::removals::removals_are_held;
@@ -19,8 +21,6 @@ use std::collections::BTreeSet;
 use types::id::{ChunkId, DiskId, GroupId};
 use types::placement::{Group, GroupTable, Slot};
 use types::shard::ShardKey;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::{CompletedRepair, DeleteTask, MAX_TASKS, RunSlot};
 
 impl Fleet {
     pub(crate) async fn table(&self, known: u64) -> Result<Option<GroupTable>, MetadataError> {

@@ -6,6 +6,8 @@
 use super::disks_of_servers::{disks_in, disks_of_removed_servers};
 use super::repair_tally::{SlotSet, slot_bit};
 use super::{Fleet, unreadable_uploads};
+use messages::admin::{UnreadableObject, UnreadablePage};
+use messages::metadata::MetadataError;
 use metadata_state::queries::datasets::{self, KeptObject};
 use metadata_state::queries::object_lookup::runs_covering;
 use metadata_state::queries::versions::{self, VersionCursor};
@@ -22,8 +24,6 @@ use tokio::time::Instant;
 use types::id::{BlobId, BucketId, GroupId, NodeId};
 use types::manifest::ChunkRun;
 use types::name::ObjectKey;
-use types::wire::admin::{UnreadableObject, UnreadablePage};
-use types::wire::metadata::MetadataError;
 use types::{ByteCount, Profile};
 
 /// Objects that one read checks.

@@ -2,13 +2,13 @@
 //! count as lost data until the upload ends.
 
 use super::unreadable_objects::{RunJudge, has_enough_shards};
+use messages::admin::UnreadableObject;
 use metadata_state::queries::upload_queries::parts_digest;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, PARTS, TableKey, UPLOADS, UploadKey};
 use types::VersionId;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::admin::UnreadableObject;
 
 /// Uploads that one read checks, and up to as many more to finish a name. Each may have ten thousand parts.
 const AT_ONCE: usize = 16;

@@ -11,15 +11,15 @@ use checkup::disk_times::DiskTimes;
 use checkup::gateways::GatewayRoll;
 use checkup::job_reports::JobReports;
 use checkup::troubles::ComplaintBoard;
+use messages::healing::HealingStatus;
+use messages::metadata::MetadataError;
+use messages::row_cache::RowCacheState;
+use messages::upkeep::ClusterHealth;
 use metadata_core::Core;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::Notify;
 use types::cluster_settings::Setting;
-use types::wire::healing::HealingStatus;
-use types::wire::metadata::MetadataError;
-use types::wire::row_cache::RowCacheState;
-use types::wire::upkeep::ClusterHealth;
 use types::{DiskId, NodeId};
 
 /// Collects what servers report, and what the other parts know.

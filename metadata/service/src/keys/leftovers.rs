@@ -9,6 +9,7 @@
 
 use super::Keys;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
 use metadata_core::DELETIONS_HELD;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::queries::removals::removals_are_held;
@@ -17,7 +18,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_IDS, BucketIdRow};
 use std::sync::Arc;
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
 
 /// Creating a bucket after its id was reserved never takes this long.
 const RESERVED_FOR_MS: u64 = 600_000;

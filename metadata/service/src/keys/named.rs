@@ -11,6 +11,10 @@ pub(crate) use removal::DueRemovals;
 use super::Keys;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::{MetadataError, NamedKey};
+use messages::named_keys::{
+    NamedKeyChange, NamedKeyInfo, NamedKeyState, NamedKeyUses, NewNamedKey, WAITING_DAYS,
+};
 use metadata_core::DELETIONS_HELD;
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::named_keys::NamedKeyContext;
@@ -32,10 +36,6 @@ use types::encryption::{MAX_KEY_NAME, ObjectEncryption, is_key_name};
 use types::id::{BucketId, VersionId};
 use types::name::{BucketName, ObjectKey};
 use types::secret::OutsideKey;
-use types::wire::metadata::{MetadataError, NamedKey};
-use types::wire::named_keys::{
-    NamedKeyChange, NamedKeyInfo, NamedKeyState, NamedKeyUses, NewNamedKey, WAITING_DAYS,
-};
 
 /// Versions that one read returns.
 const AT_ONCE: usize = 1000;

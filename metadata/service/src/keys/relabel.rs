@@ -3,14 +3,14 @@
 
 use super::Keys;
 use crate::limits::bounded_label;
+use messages::labels::{Relabel, Relabelled};
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, RelabelBucket};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use types::Label;
 use types::id::BucketId;
-use types::wire::labels::{Relabel, Relabelled};
-use types::wire::metadata::MetadataError;
 
 /// Stands for a bucket's owner. Operators have numbers from 1 on.
 const OWNER: u64 = 0;

@@ -4,6 +4,8 @@
 //! after that position may have been sealed again already. The walk then finds nothing in them, which is true.
 
 use crate::walker::Page;
+use messages::metadata::MetadataError;
+use messages::usage::{ResealProgress, WalkProgress};
 use metadata_core::Core;
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::{BucketKey, Resealer};
@@ -17,8 +19,6 @@ use metadata_state::tables::{BUCKET_USAGE, BucketRow, RESEAL_WALKS, ResealWalkRo
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
-use types::wire::usage::{ResealProgress, WalkProgress};
 
 pub(super) struct ResealWalk {
     pub(super) bucket: BucketId,

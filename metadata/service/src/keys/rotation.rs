@@ -18,6 +18,9 @@ use super::Keys;
 use super::reseal_walk::{ResealWalk, resealing_walks};
 use crate::walker::{Page, Walker, Walks};
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::events::EventKind;
+use messages::metadata::MetadataError;
+use messages::usage::BucketKeyVersions;
 use metadata_core::rows::versions;
 use metadata_core::{DELETIONS_HELD, Pace};
 use metadata_raft::time::millis;
@@ -36,9 +39,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use types::id::BucketId;
-use types::wire::events::EventKind;
-use types::wire::metadata::MetadataError;
-use types::wire::usage::BucketKeyVersions;
 
 /// Cluster time after which rows that do not open are tried again.
 const UNREADABLE_FOR_MS: u64 = 3_600_000;

@@ -3,11 +3,11 @@
 use super::Objects;
 use super::conditional_writes::{WriteTarget, changed_version};
 use crate::limits::bounded_attributes;
+use messages::metadata::{MetadataError, ObjectVersion, SetObjectAcl};
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::tables::HeadRow;
-use types::wire::metadata::{MetadataError, ObjectVersion, SetObjectAcl};
 
 impl Objects {
     pub(crate) async fn set_object_acl(

@@ -2,6 +2,10 @@
 
 use super::Objects;
 use bytes::Bytes;
+use messages::metadata::{
+    ChangePage, ChangePosition, ChangeScope, ChangedObject, LeftOutReason, ListChanges,
+    ListObjects, MetadataError, ObjectState, ObjectVersion, Tags,
+};
 use metadata_state::feature_level;
 use metadata_state::queries::changes::{self, FoundChange};
 use metadata_state::queries::datasets::{find_kept_or_head, storing_bucket, unnamed};
@@ -17,10 +21,6 @@ use metadata_state::tables::{
 };
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::{
-    ChangePage, ChangePosition, ChangeScope, ChangedObject, LeftOutReason, ListChanges,
-    ListObjects, MetadataError, ObjectState, ObjectVersion, Tags,
-};
 
 /// A page ends early behind this many bytes of attributes and tags.
 const FULL_BYTES: usize = 1 << 20;

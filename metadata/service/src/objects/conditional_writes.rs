@@ -11,6 +11,7 @@
 
 use super::Objects;
 use super::write_condition::{CurrentVersion, evaluate};
+use messages::metadata::{MetadataError, ObjectVersion, WriteCondition};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::apply::known_reply;
 use metadata_state::command::request_digest::RequestDigest;
@@ -21,7 +22,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, HEADS, HeadRow, MIRRORS};
 use types::id::{BucketId, RequestId};
 use types::name::ObjectKey;
-use types::wire::metadata::{MetadataError, ObjectVersion, WriteCondition};
 
 /// How often a head may move while the condition still holds. Each time another writer has succeeded.
 const MAX_ATTEMPTS: usize = 16;

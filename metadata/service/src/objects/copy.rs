@@ -12,6 +12,7 @@ use super::uploads::bounded_part;
 use super::write::{algorithms, copied, received};
 use crate::limits::bounded_attributes;
 use bytes::Bytes;
+use messages::metadata::{CopyObject, CopyPart, MetadataError, WallTime};
 use metadata_core::errors::{report_damaged, unexpected_reply};
 use metadata_core::keyring::BucketKey;
 use metadata_core::keyring::sealed_values::PartFacts;
@@ -32,7 +33,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use types::id::{BucketId, RequestId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{CopyObject, CopyPart, MetadataError, WallTime};
 use types::{StorageClass, codec};
 
 /// Longest encoded copy. One with so many long checksums that it is longer is not shared. The rest of the limit is for

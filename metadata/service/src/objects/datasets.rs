@@ -1,6 +1,7 @@
 //! Versions of data sets: read-only buckets that show another bucket as it was.
 
 use super::Objects;
+use messages::metadata::{Dataset, DropDataset, ListObjects, MetadataError, NameDataset};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
@@ -15,7 +16,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::{Dataset, DropDataset, ListObjects, MetadataError, NameDataset};
 
 /// Longest search for the next object of a data set version. A client asks again, and the search goes on.
 const SEARCH_BUDGET: Duration = Duration::from_secs(2);

@@ -1,6 +1,10 @@
 //! Descriptions of data set versions. They are sealed when the version is named, and never change.
 
 use super::Objects;
+use messages::metadata::{
+    AUTOMATIC_VERSIONS, Dataset, DatasetDescription, DatasetIdentity, MetadataError, NameDataset,
+    ParentDataset,
+};
 use metadata_core::errors::report_damaged;
 use metadata_state::command::{NameDescribedDataset, NamespaceCommand};
 use metadata_state::feature_level;
@@ -8,10 +12,6 @@ use metadata_state::queries::datasets::find_dataset;
 use metadata_state::store::Store;
 use metadata_state::tables::{DESCRIPTIONS, DROPPED_DATASETS};
 use types::id::BucketId;
-use types::wire::metadata::{
-    AUTOMATIC_VERSIONS, Dataset, DatasetDescription, DatasetIdentity, MetadataError, NameDataset,
-    ParentDataset,
-};
 
 impl Objects {
     pub(crate) async fn name_described_dataset(

@@ -3,6 +3,9 @@
 use super::Objects;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use messages::metadata::{
+    DigestAuthor, DigestPage, ListObjects, ListedObject, MetadataError, ObjectDigests, Tags,
+};
 use metadata_state::feature_level;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
@@ -12,9 +15,6 @@ use sha2::{Digest, Sha256};
 use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::codec;
 use types::name::ObjectKey;
-use types::wire::metadata::{
-    DigestAuthor, DigestPage, ListObjects, ListedObject, MetadataError, ObjectDigests, Tags,
-};
 
 impl Objects {
     pub(crate) async fn list_digests(

@@ -1,12 +1,12 @@
 //! Which other keys a new object may need besides its data keys.
 
 use super::Objects;
+use messages::metadata::MetadataError;
 use metadata_state::feature_level;
 use metadata_state::tables::{NAMED_KEYS, NamedKeyRow};
 use types::attributes::Attributes;
 use types::encryption::ObjectEncryption;
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
 
 impl Objects {
     /// Refuses another key while the feature level allows builds that do not know such keys.

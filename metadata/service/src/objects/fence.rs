@@ -10,11 +10,11 @@
 //! that the fence has held.
 
 use super::Objects;
+use messages::metadata::{BucketFence, Lookup, MetadataError};
 use metadata_state::feature_level;
 use metadata_state::queries::buckets::is_outdated;
 use metadata_state::store::{Store, StoreError};
 use types::BucketId;
-use types::wire::metadata::{BucketFence, Lookup, MetadataError};
 
 /// Checks the fences of the lookups in one read. Most of them are the same, so the last one that held is kept.
 pub(super) struct FenceCheck<'s> {

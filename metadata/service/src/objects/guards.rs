@@ -1,12 +1,12 @@
 //! What guards an object: its tags, its owner and its access control list. No data key is opened for it.
 
 use super::Objects;
+use messages::metadata::{MetadataError, ObjectGuards, ObjectVersion, Tags};
 use metadata_core::errors::report_damaged;
 use metadata_state::queries::guards::find_guards;
 use types::Attributes;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::{MetadataError, ObjectGuards, ObjectVersion, Tags};
 
 impl Objects {
     pub(crate) async fn object_guards(

@@ -11,6 +11,10 @@
 
 use super::Objects;
 use super::conditional_writes::WriteTarget;
+use messages::metadata::{
+    Bucket, CreateBucket, DeleteObject, DeletedObject, LockChange, MetadataError, ObjectLock,
+    ObjectVersion, Retention, SetBucketLock, SetObjectLock, WallTime,
+};
 use metadata_core::ClockReading;
 use metadata_raft::time::millis;
 use metadata_state::command::request_digest::RequestDigest;
@@ -22,10 +26,6 @@ use std::future::ready;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::{
-    Bucket, CreateBucket, DeleteObject, DeletedObject, LockChange, MetadataError, ObjectLock,
-    ObjectVersion, Retention, SetBucketLock, SetObjectLock, WallTime,
-};
 
 /// For how long the other servers' clocks are not asked again.
 const CLOCK_CONFIRMED_FOR: Duration = Duration::from_secs(30);

@@ -2,6 +2,10 @@
 
 use super::Objects;
 use super::fence::FenceCheck;
+use messages::metadata::{
+    Bucket, ListEntry, ListObjects, ListPage, LocatedObject, Lookup, MAX_LOOKUPS, MetadataError,
+    ObjectLock, WallTime,
+};
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::BucketKey;
 use metadata_state::queries::buckets::buckets_named;
@@ -24,10 +28,6 @@ use types::manifest::LocatedExtent;
 use types::name::{BucketName, ObjectKey};
 use types::secret::DataKey;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
-    Bucket, ListEntry, ListObjects, ListPage, LocatedObject, Lookup, MAX_LOOKUPS, MetadataError,
-    ObjectLock, WallTime,
-};
 
 /// A lookup, and what the rows have for it.
 type LookupRows = (Lookup, Result<FoundObject, MetadataError>);
@@ -323,7 +323,7 @@ pub(crate) struct ListedAttributes {
     #[serde(default)]
     pub(crate) owner: Option<String>,
     #[serde(default)]
-    erased: Option<types::wire::metadata::Erasure>,
+    erased: Option<messages::metadata::Erasure>,
 }
 
 /// What a listing says about checksums.

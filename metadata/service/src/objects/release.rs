@@ -1,10 +1,10 @@
 //! Releases a bucket that a restore has left open to its owner alone.
 
 use super::Objects;
+use messages::metadata::MetadataError;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
 
 impl Objects {
     /// The caller has checked that the owner or an operator asks.

@@ -1,12 +1,12 @@
 //! Settings of buckets. Their documents are sealed when they are set, and opened when they are read.
 
 use super::Objects;
+use messages::metadata::{BucketSetting, MAX_SETTING_BYTES, MetadataError, SetBucketSetting};
 use metadata_state::command::{self, Command, NamespaceCommand};
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::store::Store;
 use metadata_state::tables::{BUCKET_SETTINGS, BUCKETS};
 use types::id::BucketId;
-use types::wire::metadata::{BucketSetting, MAX_SETTING_BYTES, MetadataError, SetBucketSetting};
 
 impl Objects {
     pub(crate) async fn set_bucket_setting(

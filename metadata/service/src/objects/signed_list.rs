@@ -1,15 +1,15 @@
-//! Pages of the [signed list](types::wire::metadata::ListLine) of a data set version.
+//! Pages of the [signed list](messages::metadata::ListLine) of a data set version.
 
 use super::Objects;
 use super::digests::listed;
+use messages::metadata::{
+    DatasetDescription, ListEnd, ListLine, ListObjects, ListStart, MetadataError,
+};
 use metadata_state::queries::datasets;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use types::LabelCatalogue;
 use types::id::BucketId;
-use types::wire::metadata::{
-    DatasetDescription, ListEnd, ListLine, ListObjects, ListStart, MetadataError,
-};
 
 /// A page ends early behind this many bytes. Long keys take much more space than usual ones.
 const FULL_BYTES: usize = 1 << 20;

@@ -2,6 +2,9 @@
 
 use super::Objects;
 use super::conditional_writes::{WriteTarget, changed_version};
+use messages::metadata::{
+    MetadataError, ObjectVersion, SetBucketTags, SetTags, Tags, VersionTags, Versioning,
+};
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::BucketKey;
 use metadata_state::command::request_digest::RequestDigest;
@@ -14,9 +17,6 @@ use metadata_state::tables::{BUCKET_TAGS, BUCKETS, HeadRow, TAGS};
 use types::codec;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{
-    MetadataError, ObjectVersion, SetBucketTags, SetTags, Tags, VersionTags, Versioning,
-};
 
 /// Longest encoded tags of an object. S3 allows 10, of 128 and 256 characters.
 pub const MAX_TAGS: usize = 16 << 10;

@@ -1,6 +1,9 @@
 //! Lists the parts of an upload, and the uploads of a bucket.
 
 use super::Objects;
+use messages::metadata::{
+    ListParts, ListUploads, MetadataError, PartPage, Upload, UploadEntry, UploadPage, UploadedPart,
+};
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::BucketKey;
 use metadata_state::queries::datasets::storing_bucket;
@@ -15,9 +18,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::{
-    ListParts, ListUploads, MetadataError, PartPage, Upload, UploadEntry, UploadPage, UploadedPart,
-};
 
 /// Most parts in one page: all that an upload can have.
 const MAX_PARTS: u32 = MAX_PART_NUMBER;

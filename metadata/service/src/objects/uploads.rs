@@ -9,6 +9,9 @@ use super::tags::{self, MAX_TAGS};
 use super::write::{algorithms, committed_place, copied, received};
 use crate::limits::{MAX_OWNER, bounded_attributes, bounded_place};
 use bytes::Bytes;
+use messages::metadata::{
+    AbortUpload, CommitPart, CompleteUpload, CreateUpload, MetadataError, SelectedPart, WallTime,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_core::keyring::BucketKey;
 use metadata_core::keyring::sealed_values::{PartFacts, UploadFacts};
@@ -23,9 +26,6 @@ use seal::wrap::{IssueContext, ReferenceContext};
 use types::attributes::Checksum;
 use types::id::VersionId;
 use types::size::ByteOffset;
-use types::wire::metadata::{
-    AbortUpload, CommitPart, CompleteUpload, CreateUpload, MetadataError, SelectedPart, WallTime,
-};
 
 /// Most checksums of a part, and the most bytes of each.
 const MAX_CHECKSUMS: usize = 8;

@@ -4,6 +4,10 @@ use super::Objects;
 use super::conditional_writes::WriteTarget;
 use super::fence::FenceCheck;
 use super::read::{ListedAttributes, open_attributes, sealed_under, stored_with};
+use messages::metadata::{
+    DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, MetadataError,
+    ObjectVersion, SetVersioning, VersionEntry, VersionPage, Versioning, WriteCondition,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_core::keyring::BucketKey;
 use metadata_state::command::request_digest::RequestDigest;
@@ -20,10 +24,6 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::{
-    DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, MetadataError,
-    ObjectVersion, SetVersioning, VersionEntry, VersionPage, Versioning, WriteCondition,
-};
 
 /// Nothing was there, and nothing was created.
 const NOTHING: DeletedObject = DeletedObject {

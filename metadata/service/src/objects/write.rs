@@ -4,6 +4,10 @@ use super::Objects;
 use super::conditional_writes::WriteTarget;
 use super::tags::{self, MAX_TAGS};
 use crate::limits::{bounded_attributes, bounded_bucket, bounded_place};
+use messages::metadata::{
+    Bucket, CommitObject, CopySource, CreateBucket, DeleteBucket, DeleteObject, IssuedBlob,
+    MetadataError, Session, WallTime, WriteLease, WrittenLocation,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_raft::time::millis;
 use metadata_state::apply::known_reply;
@@ -22,10 +26,6 @@ use std::ops::Range;
 use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, WritePurpose};
 use types::id::{BlobId, BucketId, LeaseId, NodeId, SessionId};
 use types::secret::DataKey;
-use types::wire::metadata::{
-    Bucket, CommitObject, CopySource, CreateBucket, DeleteBucket, DeleteObject, IssuedBlob,
-    MetadataError, Session, WallTime, WriteLease, WrittenLocation,
-};
 
 /// Most blobs that are issued in one call.
 const MAX_ISSUED: u32 = 64;

@@ -4,10 +4,10 @@
 //! has seen into the command as [`ExpectedVersion`], and `apply` compares it. If several writers expect the same
 //! version, only one finds it (`docs/design/metadata.md`, "Conditional writes and copies by reference").
 
+use messages::metadata::{EtagMatch, MetadataError, WallTime, WriteCondition};
 use metadata_state::command::ExpectedVersion;
 use types::id::VersionId;
 use types::size::ByteCount;
-use types::wire::metadata::{EtagMatch, MetadataError, WallTime, WriteCondition};
 
 /// The version that a key shows, with everything that conditions look at.
 #[derive(Clone, Copy)]

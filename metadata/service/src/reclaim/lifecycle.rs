@@ -19,6 +19,7 @@ use super::Reclaimer;
 use crate::walker::{Page, Walker, Walks};
 use due::{BucketWalk, due_buckets, due_walk};
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::{BucketSetting, MetadataError, WallTime};
 use metadata_core::keyring::BucketKey;
 use metadata_core::rows::versions;
 use metadata_core::{DELETIONS_HELD, random};
@@ -39,7 +40,6 @@ use types::Profile;
 use types::id::{BucketId, VersionId};
 use types::lifecycle::LifecycleRules;
 use types::profile::DiskClass;
-use types::wire::metadata::{BucketSetting, MetadataError, WallTime};
 
 pub(crate) use due::progress;
 

@@ -6,6 +6,7 @@
 use super::Reclaimer;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
 use metadata_core::DELETIONS_HELD;
 use metadata_raft::time::millis;
 use metadata_state::apply::{BLOBS_PER_COMMAND, MAX_ROWS_PER_COUNT, forgettable_runs};
@@ -21,7 +22,6 @@ use metadata_state::tables::{
 };
 use std::sync::Arc;
 use types::cluster_settings::Setting;
-use types::wire::metadata::MetadataError;
 
 /// Most commands before the round looks again.
 const MAX_COMMANDS: usize = 8;

@@ -1,6 +1,7 @@
 //! Gives a bucket another class of disks, and brings data set versions to flash.
 
 use super::Recoder;
+use messages::metadata::{DatasetStaging, MetadataError};
 use metadata_state::command::{ClassCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::shown_bucket;
@@ -9,7 +10,6 @@ use metadata_state::queries::recoding::has_room;
 use metadata_state::store::Store;
 use metadata_state::tables::RECODINGS;
 use types::profile::DiskClass;
-use types::wire::metadata::{DatasetStaging, MetadataError};
 use types::{BucketId, Profile};
 
 impl Recoder {

@@ -1,12 +1,12 @@
 //! Records the end of each recoding in the log of events. One that ends just as the leader changes has no event.
 
 use super::Recoder;
+use messages::events::EventKind;
+use messages::metadata::MetadataError;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{RECODINGS, RecodingRow};
 use std::collections::BTreeSet;
 use types::id::BucketId;
-use types::wire::events::EventKind;
-use types::wire::metadata::MetadataError;
 
 impl Recoder {
     /// Recodings that end in the same round share an event.

@@ -25,6 +25,7 @@ pub use retention::BackupCensus;
 
 use crate::fleet::Fleet;
 use jobs::Schedule;
+use messages::metadata::MetadataError;
 use metadata_core::Core;
 use metadata_state::command::{Command, NamespaceCommand, RecodeCommand};
 use metadata_state::store::{Store, StoreError};
@@ -38,7 +39,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use types::id::{BlobId, BucketId};
-use types::wire::metadata::MetadataError;
 
 /// Drives recodings. It may lose what it remembers at any time.
 pub struct Recoder {

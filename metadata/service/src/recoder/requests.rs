@@ -2,6 +2,8 @@
 
 use super::Recoder;
 use crate::fleet::bootstrap::BootstrapError;
+use messages::metadata::MetadataError;
+use messages::recoding::RecodeGoal;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::feature_level;
@@ -14,8 +16,6 @@ use metadata_state::tables::{BUCKETS, LAYOUTS, RECODINGS};
 use std::collections::BTreeSet;
 use types::id::BucketId;
 use types::profile::Profile;
-use types::wire::metadata::MetadataError;
-use types::wire::recoding::RecodeGoal;
 
 impl Recoder {
     /// Begins to recode a bucket or a data set version. Makes the groups that the goal needs first. A class without a

@@ -7,6 +7,8 @@
 use super::{Recoder, rows_from};
 use futures::future::BoxFuture;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
+use messages::recoding::KeptBackup;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::queries::recoding::totals;
@@ -18,8 +20,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::cluster_settings::Setting;
 use types::id::BlobId;
-use types::wire::metadata::MetadataError;
-use types::wire::recoding::KeptBackup;
 
 /// Between two looks at the backups, and between two looks for a first retired blob. A shorter reclaim delay replaces
 /// both.

@@ -7,6 +7,8 @@ use crate::fleet::healing::MAX_FILL_PERCENT;
 use crate::fleet::placement_index::PlacementIndex;
 use crate::walker::{Page, Walker, Walks};
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
+use messages::recoding::{RecodeFailure, RecodingWait};
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
 use metadata_state::queries::recoding::{MAX_QUEUED, has_room, is_expired, still_wanted, totals};
@@ -22,8 +24,6 @@ use types::BucketId;
 use types::id::{BlobId, DiskId};
 use types::placement::{Disk, GroupState};
 use types::profile::Profile;
-use types::wire::metadata::MetadataError;
-use types::wire::recoding::{RecodeFailure, RecodingWait};
 
 /// Between two rounds while blobs wait. Only a round tells the dispatcher that the disks can take them again.
 const WAITING_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,6 +1,11 @@
 //! What operators see of recoding: bytes, rate and time left, what it waits for, and what is kept for backups.
 
 use super::{Recoder, rows_from};
+use messages::healing::Progress;
+use messages::metadata::{MetadataError, WallTime};
+use messages::recoding::{
+    FailedBlob, MAX_LISTED, Recoding, RecodingStatus, RecodingSummary, RecodingWait,
+};
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::queries::recoding::totals;
 use metadata_state::store::{Store, StoreError};
@@ -8,11 +13,6 @@ use metadata_state::tables::{RECODE_FAILURES, RECODINGS, REPAIR_PACE, RecodingRo
 use std::cmp::Reverse;
 use types::id::BucketId;
 use types::size::ByteCount;
-use types::wire::healing::Progress;
-use types::wire::metadata::{MetadataError, WallTime};
-use types::wire::recoding::{
-    FailedBlob, MAX_LISTED, Recoding, RecodingStatus, RecodingSummary, RecodingWait,
-};
 
 impl Recoder {
     /// The recoding of a bucket or a data set version. `None` if it has had none lately.

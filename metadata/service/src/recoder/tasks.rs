@@ -5,6 +5,11 @@
 
 use super::{Recoder, rows_from};
 use crate::fleet::healing::MAX_FILL_PERCENT;
+use messages::metadata::MetadataError;
+use messages::recoding::{
+    MAX_RECODE_TASKS, RecodeFailure, RecodeOrders, RecodeRequest, RecodeTask, RecodedBlob,
+    RecodingWait, stored_bytes,
+};
 use metadata_core::Pace;
 use metadata_raft::time::millis;
 use metadata_state::command::RecodeCommand;
@@ -22,11 +27,6 @@ use types::Label;
 use types::id::{BlobId, DiskId, SessionId};
 use types::profile::{DiskClass, Profile};
 use types::size::ByteCount;
-use types::wire::metadata::MetadataError;
-use types::wire::recoding::{
-    MAX_RECODE_TASKS, RecodeFailure, RecodeOrders, RecodeRequest, RecodeTask, RecodedBlob,
-    RecodingWait, stored_bytes,
-};
 
 /// When a gateway asks again while blobs wait, and while none does.
 const ASK_WHILE_BUSY: Duration = Duration::from_secs(1);

@@ -3,13 +3,13 @@
 use super::backup_folder::BackupFolder;
 use bytes::Bytes;
 use ca::Authority;
+use messages::admin::ServerSettings;
+use messages::recovery::RecoveryPublicKey;
 use metadata_core::ClusterKeys;
 use metadata_core::server_secrets::{AuthorityKey, SecretsFile};
 use rpc::AddressBook;
 use seal::RingKey;
 use types::ClusterId;
-use types::wire::admin::ServerSettings;
-use types::wire::recovery::RecoveryPublicKey;
 use zeroize::Zeroizing;
 
 /// What a metadata server needs to let others join.

@@ -6,6 +6,8 @@ pub mod disk_copy;
 
 use backup_folder::BackupFolder;
 use disk_copy::progress::CopyProgress;
+use messages::metadata::MetadataError;
+use messages::recovery::{BackupSummary, RecoveryStatus, ServerBackups};
 use metadata_core::Core;
 use metadata_raft::stored_backups;
 use metadata_state::feature_level;
@@ -15,8 +17,6 @@ use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
-use types::wire::metadata::MetadataError;
-use types::wire::recovery::{BackupSummary, RecoveryStatus, ServerBackups};
 
 /// Knows this server's backups, and how far the copy on the data disks is.
 pub struct Recovery {

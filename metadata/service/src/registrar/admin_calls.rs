@@ -2,24 +2,24 @@
 
 use super::{Registrar, certificates};
 use crate::fleet::bootstrap::BootstrapError;
+use messages::accounts::AccessKeyInfo;
+use messages::admin::{
+    AuditReport, DeletionHold, FeatureLevels, MetadataMember, NewToken, ServerInfo, ServerRole,
+    SlotDistribution, UnreadablePage,
+};
+use messages::certificates::CertificateInfo;
+use messages::healing::{HealingStatus, MaintenanceScope};
+use messages::metadata::MetadataError;
+use messages::stopping::{StopAnswer, StopQuestion};
 use metadata_core::rows::read_servers;
 use metadata_raft::MembershipError;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::tables::{DELETION_HOLD, DeletionHoldRow};
 use types::profile::DiskClass;
-use types::wire::accounts::AccessKeyInfo;
-use types::wire::admin::{
-    AuditReport, DeletionHold, FeatureLevels, MetadataMember, NewToken, ServerInfo, ServerRole,
-    SlotDistribution, UnreadablePage,
-};
-use types::wire::certificates::CertificateInfo;
-use types::wire::healing::{HealingStatus, MaintenanceScope};
-use types::wire::metadata::MetadataError;
-use types::wire::stopping::{StopAnswer, StopQuestion};
 use types::{BucketId, ByteCount, DiskId, Label, NodeId, ObjectKey, Profile};
 
-types::admin_calls!(answered by Registrar);
+messages::admin_calls!(answered by Registrar);
 
 impl Registrar {
     async fn members(&self) -> Result<Vec<MetadataMember>, MetadataError> {

@@ -2,6 +2,9 @@
 
 use super::CallingOperator;
 use crate::limits::bounded_label;
+use messages::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
+use messages::destruction::DestructionTarget;
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command};
 use metadata_state::feature_level;
@@ -10,11 +13,8 @@ use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{APPROVALS, TWO_OPERATORS};
 use types::cluster_settings::{SettingChange, SettingsReport};
-use types::wire::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::MetadataError;
 
-types::approval_calls!(answered by CallingOperator);
+messages::approval_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn key_rule(&self) -> Result<KeyRule, MetadataError> {

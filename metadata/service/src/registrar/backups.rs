@@ -11,6 +11,10 @@ use super::{POLL_INTERVAL, Registrar};
 use crate::recovery::config::RegistrarConfig;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use messages::admin::{BackupInfo, BackupProgress, SCHEDULED_BACKUP};
+use messages::metadata::MetadataError;
+use messages::recoding::{BackupSpan, KeptBackup};
+use messages::recovery::{BackupCopyStatus, RecoveryStatus};
 use metadata_raft::{BackupAttachments, BackupDescription, BackupError, RaftNode};
 use metadata_state::feature_level;
 use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY};
@@ -21,10 +25,6 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 use types::NodeId;
-use types::wire::admin::{BackupInfo, BackupProgress, SCHEDULED_BACKUP};
-use types::wire::metadata::MetadataError;
-use types::wire::recoding::{BackupSpan, KeptBackup};
-use types::wire::recovery::{BackupCopyStatus, RecoveryStatus};
 
 /// How long a call for the progress waits for the backup to end.
 const PROGRESS_WAIT: Duration = Duration::from_secs(1);

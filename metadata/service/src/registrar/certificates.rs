@@ -2,6 +2,12 @@
 
 use super::{CallerEnrolment, Registrar};
 use ca::{JoinToken, PeerCertificate, Role, TrustList, TrustStatus, registered_role};
+use messages::admin::ServerRole;
+use messages::calls::VersionedAllowlist;
+use messages::certificates::{
+    AllowedHolder, CertificateAllowlist, CertificateInfo, CertificateRole, KeyDigest,
+};
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_core::rows::read_servers;
 use metadata_raft::RaftNode;
@@ -13,12 +19,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CERTIFICATE_TRUST, CERTIFICATES, NODES};
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
-use types::wire::admin::ServerRole;
-use types::wire::calls::VersionedAllowlist;
-use types::wire::certificates::{
-    AllowedHolder, CertificateAllowlist, CertificateInfo, CertificateRole, KeyDigest,
-};
-use types::wire::metadata::MetadataError;
 
 impl Registrar {
     /// Updates the list from the rows that are applied here.

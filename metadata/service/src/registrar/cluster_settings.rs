@@ -2,6 +2,7 @@
 
 use super::Registrar;
 use futures::future::join_all;
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_core::peer_calls::SETTINGS_PATH;
 use metadata_state::command::{ClusterCommand, Command};
@@ -11,7 +12,6 @@ use std::time::Duration;
 use types::cluster_settings::{
     Setting, SettingChange, SettingValue, SettingValues, SettingsReport,
 };
-use types::wire::metadata::MetadataError;
 use types::{NodeId, codec};
 
 /// How long another server may take to confirm that it has the cluster's values.

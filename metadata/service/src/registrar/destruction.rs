@@ -7,6 +7,11 @@
 
 use super::Registrar;
 use crate::recovery::config::RegistrarConfig;
+use messages::admin::ServerRole;
+use messages::destruction::ErasedBy;
+use messages::events::EventKind;
+use messages::metadata::MetadataError;
+use messages::recovery::KeptKeys;
 use metadata_core::errors::unavailable;
 use metadata_core::peer_calls::{ERASED_PATH, RingErasure};
 use metadata_raft::BackupDescription;
@@ -18,11 +23,6 @@ use metadata_state::tables::{DestructionRow, NODES, RECOVERY, RING_KEY, RingRow}
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use types::wire::admin::ServerRole;
-use types::wire::destruction::ErasedBy;
-use types::wire::events::EventKind;
-use types::wire::metadata::MetadataError;
-use types::wire::recovery::KeptKeys;
 use types::{NodeId, codec};
 
 /// How long a new ring key is in use before the earlier ones go. What was sealed before is in the log by then, or lost.

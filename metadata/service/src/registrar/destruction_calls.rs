@@ -4,6 +4,15 @@ use super::CallingOperator;
 use super::destruction::metadata_nodes;
 use crate::destruction::findings::waiting_objects;
 use crate::keys::reseal_walk::resealing_walks;
+use messages::copies::{
+    CopiedObject, CopyHolder, CopyPage, CopyPosition, KeySearch, UNKNOWN_COPIES,
+};
+use messages::destruction::{
+    DeletionPlan, Destruction, DestructionReceipt, DestructionRequest, DestructionStage,
+    DestructionTarget, PlanPosition,
+};
+use messages::metadata::MetadataError;
+use messages::records::{RecordVersion, TargetOutcome};
 use metadata_core::errors::unexpected_reply;
 use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::apply::deletion_obstacle;
@@ -24,20 +33,11 @@ use tokio::time::Instant;
 use types::codec;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::copies::{
-    CopiedObject, CopyHolder, CopyPage, CopyPosition, KeySearch, UNKNOWN_COPIES,
-};
-use types::wire::destruction::{
-    DeletionPlan, Destruction, DestructionReceipt, DestructionRequest, DestructionStage,
-    DestructionTarget, PlanPosition,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::records::{RecordVersion, TargetOutcome};
 
 /// How long one call counts what would be deleted.
 const COUNTING: Duration = Duration::from_millis(500);
 
-types::destruction_calls!(answered by CallingOperator);
+messages::destruction_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn destroy(

@@ -1,12 +1,12 @@
 //! Answers operators who manage directories.
 
 use super::CallingOperator;
-use types::wire::directories::{
+use messages::directories::{
     ApprovedDirectory, Directory, DirectoryChange, DirectoryCheck, DirectorySecrets,
 };
-use types::wire::metadata::MetadataError;
+use messages::metadata::MetadataError;
 
-types::directory_calls!(answered by CallingOperator);
+messages::directory_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn approved_directories(&self) -> Result<Vec<ApprovedDirectory>, MetadataError> {

@@ -1,16 +1,16 @@
 //! Shows cluster time to operators, and lets two of them add downtime to it.
 
 use super::CallingOperator;
+use messages::downtime::{ClusterTime, Downtime};
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, DowntimeCommand};
 use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CLOCK, DOWNTIME, DowntimeRow};
-use types::wire::downtime::{ClusterTime, Downtime};
-use types::wire::metadata::MetadataError;
 
-types::downtime_calls!(answered by CallingOperator);
+messages::downtime_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn cluster_time(&self) -> Result<ClusterTime, MetadataError> {

@@ -6,6 +6,11 @@
 use super::Registrar;
 use crate::recovery::config::RegistrarConfig;
 use ca::{AuthorityError, Identity, PeerCertificate, Role};
+use messages::admin::{
+    EnrolRequest, EnrolResponse, ServerKeys, ServerRole, TOKEN_LIFETIME_SECONDS,
+};
+use messages::events::EventKind;
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::ClusterCommand;
 use metadata_state::reply::Reply;
@@ -13,11 +18,6 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
-use types::wire::admin::{
-    EnrolRequest, EnrolResponse, ServerKeys, ServerRole, TOKEN_LIFETIME_SECONDS,
-};
-use types::wire::events::EventKind;
-use types::wire::metadata::MetadataError;
 use types::{HostAddress, NodeId};
 
 /// What one caller may ask about its own certificate.
@@ -26,7 +26,7 @@ pub(crate) struct CallerEnrolment {
     pub(crate) caller: Arc<PeerCertificate>,
 }
 
-types::enrolment_calls!(answered by CallerEnrolment);
+messages::enrolment_calls!(answered by CallerEnrolment);
 
 impl CallerEnrolment {
     async fn enrol(&self, request: EnrolRequest) -> Result<EnrolResponse, MetadataError> {

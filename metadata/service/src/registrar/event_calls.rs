@@ -2,10 +2,10 @@
 
 use super::CallingOperator;
 use ca::Role;
-use types::wire::events::LoggedEvent;
-use types::wire::metadata::MetadataError;
+use messages::events::LoggedEvent;
+use messages::metadata::MetadataError;
 
-types::event_calls!(answered by CallingOperator);
+messages::event_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn events(

@@ -2,10 +2,10 @@
 
 use super::CallingOperator;
 use ca::Role;
-use types::wire::jobs::ServerJobs;
-use types::wire::metadata::MetadataError;
+use messages::jobs::ServerJobs;
+use messages::metadata::MetadataError;
 
-types::job_calls!(answered by CallingOperator);
+messages::job_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn jobs(&self) -> Result<Vec<ServerJobs>, MetadataError> {

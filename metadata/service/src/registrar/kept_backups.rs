@@ -6,14 +6,14 @@
 use super::Registrar;
 use crate::recoder::BackupCensus;
 use futures::future::{BoxFuture, try_join_all};
+use messages::admin::SCHEDULED_BACKUP;
+use messages::metadata::WallTime;
+use messages::recoding::{BackupSpan, KeptBackup};
 use metadata_core::peer_calls::BACKUPS_PATH;
 use metadata_raft::StoredBackup;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use types::cluster_settings::Setting;
-use types::wire::admin::SCHEDULED_BACKUP;
-use types::wire::metadata::WallTime;
-use types::wire::recoding::{BackupSpan, KeptBackup};
 use types::{NodeId, codec};
 
 /// How long a server may take to list its backups, those in the bucket included.

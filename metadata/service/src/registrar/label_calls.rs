@@ -1,11 +1,11 @@
 //! Answers operators who change the names of labels, or the label of a bucket.
 
 use super::CallingOperator;
+use messages::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
+use messages::metadata::MetadataError;
 use types::label_catalogue::LabelEntry;
-use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
-use types::wire::metadata::MetadataError;
 
-types::label_calls!(answered by CallingOperator);
+messages::label_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn labels(&self) -> Result<Vec<LabelEntry>, MetadataError> {

@@ -2,11 +2,11 @@
 
 use super::Registrar;
 use super::admin_calls::membership_error;
+use messages::metadata::MetadataError;
+use messages::trail::HandoverPart;
 use metadata_core::run_to_completion;
 use std::sync::Arc;
 use types::NodeId;
-use types::wire::metadata::MetadataError;
-use types::wire::trail::HandoverPart;
 
 impl Registrar {
     /// Removes a member. A leader only hands over its leadership, and the next one removes it.

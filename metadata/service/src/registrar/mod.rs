@@ -45,6 +45,9 @@ use crate::server::MetadataServer;
 use backups::LastBackup;
 use ca::{Identity, Role, TrustList};
 use jobs::Schedule;
+use messages::admin::{ServerInfo, ServerRole};
+use messages::metadata::MetadataError;
+use messages::recovery::ServerBackups;
 use metadata_core::rows::read_servers;
 use metadata_raft::RaftNode;
 use metadata_state::command::{ClusterCommand, Command};
@@ -56,9 +59,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use types::NodeId;
-use types::wire::admin::{ServerInfo, ServerRole};
-use types::wire::metadata::MetadataError;
-use types::wire::recovery::ServerBackups;
 
 /// How often removed servers and withdrawn certificates are looked up.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -2,14 +2,14 @@
 
 use super::Registrar;
 use super::admin_calls::membership_error;
+use messages::admin::{AddMemberProgress, ServerRole};
+use messages::calls::ReadOffer;
+use messages::metadata::MetadataError;
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
 use metadata_state::tables::NodeRow;
 use types::NodeId;
 use types::cluster_settings::Setting;
-use types::wire::admin::{AddMemberProgress, ServerRole};
-use types::wire::calls::ReadOffer;
-use types::wire::metadata::MetadataError;
 
 impl Registrar {
     pub(super) async fn add_member(

@@ -74,9 +74,9 @@ impl ReadmissionGate {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::metadata::WallTime;
     use metadata_state::tables::NodeRow;
     use types::ClusterId;
-    use types::wire::metadata::WallTime;
 
     /// After a restore, earlier servers are admitted if they are known and not locked out, and so are servers that join
     /// later. Before a restore everybody is admitted. Operators and tokens have numbers of their own.

@@ -1,11 +1,11 @@
 //! Answers operators who recode buckets.
 
 use super::CallingOperator;
+use messages::metadata::MetadataError;
+use messages::recoding::{RecodeGoal, RecodingStatus};
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
-use types::wire::recoding::{RecodeGoal, RecodingStatus};
 
-types::recoding_calls!(answered by CallingOperator);
+messages::recoding_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn recode_bucket(&self, bucket: BucketId, goal: RecodeGoal) -> Result<(), MetadataError> {

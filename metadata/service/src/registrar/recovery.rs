@@ -2,6 +2,10 @@
 
 use super::{CallingOperator, Registrar};
 use crate::recovery::disk_copy::disks::CopyDisks;
+use messages::metadata::MetadataError;
+use messages::recovery::{
+    GiveUpStep, KeyFilesProof, KeyFilesState, RecoveryPublicKey, RecoveryStatus,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, RecoveryCommand};
 use metadata_state::feature_level;
@@ -11,10 +15,6 @@ use metadata_state::store::StoreError;
 use types::cluster_settings::{Setting, SettingValue};
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::MetadataError;
-use types::wire::recovery::{
-    GiveUpStep, KeyFilesProof, KeyFilesState, RecoveryPublicKey, RecoveryStatus,
-};
 
 /// The number in the certificate that a new cluster comes with.
 const FIRST_OPERATOR: u64 = 1;
@@ -51,7 +51,7 @@ impl Registrar {
     }
 }
 
-types::recovery_calls!(answered by CallingOperator);
+messages::recovery_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn recovery_status(&self) -> Result<RecoveryStatus, MetadataError> {

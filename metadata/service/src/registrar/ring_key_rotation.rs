@@ -15,6 +15,9 @@ use super::Registrar;
 use super::destruction::{RingKeyAge, RowRewrite};
 use crate::recovery::config::RegistrarConfig;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::certificates::{CertificateRole, KeyDigest};
+use messages::events::EventKind;
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_core::peer_calls::send_ring_key;
 use metadata_core::server_secrets::{FIRST, SecretsError};
@@ -31,9 +34,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::NodeId;
-use types::wire::certificates::{CertificateRole, KeyDigest};
-use types::wire::events::EventKind;
-use types::wire::metadata::MetadataError;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a member may take to write its key file.

@@ -1,13 +1,13 @@
 //! Names of servers.
 
 use super::Registrar;
+use messages::metadata::MetadataError;
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{NODES, SERVER_NAMES};
 use types::NodeId;
 use types::server_names::{NamedServer, SERVER_NAME_RULE, ServerNames, is_server_name};
-use types::wire::metadata::MetadataError;
 
 impl Registrar {
     pub(super) async fn server_names(&self) -> Result<ServerNames, MetadataError> {

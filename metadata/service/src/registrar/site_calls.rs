@@ -1,13 +1,13 @@
 //! Answers operators who add sites and approve exports.
 
 use super::CallingOperator;
+use messages::metadata::MetadataError;
+use messages::recovery::RecoveryPublicKey;
+use messages::sites::{ExportScope, Site, SiteIdentity, SitesReport};
 use metadata_state::command::TransferCommand;
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
-use types::wire::recovery::RecoveryPublicKey;
-use types::wire::sites::{ExportScope, Site, SiteIdentity, SitesReport};
 
-types::site_calls!(answered by CallingOperator);
+messages::site_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn site_identity(&self) -> Result<SiteIdentity, MetadataError> {

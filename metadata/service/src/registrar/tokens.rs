@@ -2,6 +2,8 @@
 
 use super::Registrar;
 use ca::{AuthorityError, MAX_LABEL_IDS};
+use messages::admin::{NewToken, ServerRole, TOKEN_LIFETIME_SECONDS, TokenInfo, TokenText};
+use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
@@ -11,8 +13,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::TOKENS;
 use std::time::Duration;
 use types::Label;
-use types::wire::admin::{NewToken, ServerRole, TOKEN_LIFETIME_SECONDS, TokenInfo, TokenText};
-use types::wire::metadata::MetadataError;
 
 impl Registrar {
     pub(super) async fn make_token(

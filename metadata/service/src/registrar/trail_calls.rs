@@ -1,10 +1,10 @@
 //! Answers operators and auditors who read the audit trail.
 
 use super::CallingOperator;
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{TrailAnchor, TrailCheckpoint, TrailPage, TrailPosition, TrailQuery};
+use messages::metadata::MetadataError;
+use messages::trail::{TrailAnchor, TrailCheckpoint, TrailPage, TrailPosition, TrailQuery};
 
-types::trail_calls!(answered by CallingOperator);
+messages::trail_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn trail(&self, from: Option<TrailPosition>) -> Result<TrailPage, MetadataError> {

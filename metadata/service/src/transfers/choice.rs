@@ -1,6 +1,7 @@
 //! Chooses the version that a transfer carries, and the one that it is the difference from.
 
 use super::refused;
+use messages::metadata::MetadataError;
 use metadata_state::feature_level;
 use metadata_state::queries::changes::first_after;
 use metadata_state::queries::transfers::{exports_of, permission, protection, versions_of_bucket};
@@ -8,7 +9,6 @@ use metadata_state::queries::unsent::left_by;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{AUTOMATIC, DatasetRow, ExportRow, MIRRORS};
 use types::id::BucketId;
-use types::wire::metadata::MetadataError;
 
 /// What is sent.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -5,6 +5,9 @@
 use super::letters::sources;
 use super::{Transfers, refused};
 use bytes::Bytes;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{ErasedRecord, MetadataError};
+use messages::sites::{RequestedErasure, Site};
 use metadata_state::queries::transfers::exports_of;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, SITE_SECRETS, SITES, SiteSecret};
@@ -12,9 +15,6 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{ErasedRecord, MetadataError};
-use types::wire::sites::{RequestedErasure, Site};
 use types::{ClusterId, codec};
 
 /// The most erasures that one header names: as many as one destruction. With the longest names they leave room for a card.

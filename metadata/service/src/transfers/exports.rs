@@ -3,6 +3,10 @@
 use super::choice::{Choice, choose_next, choose_version};
 use super::erasures::MAX_ERASURES;
 use super::{Transfers, refused};
+use messages::metadata::{
+    DatasetIdentity, Export, ExportRecord, ExportSource, LeftOutObject, MetadataError, SenderState,
+    SignedLine, TransferContents, TransferHeader, TransferReceipt, WantedExport,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_core::random;
 use metadata_state::command::{NewExport, TransferCommand};
@@ -16,10 +20,6 @@ use metadata_state::tables::{DatasetRow, EXPORTS, ExportRow, SiteSecret};
 use std::ops::Range;
 use types::id::{BucketId, TransferId};
 use types::secret::OutsideKey;
-use types::wire::metadata::{
-    DatasetIdentity, Export, ExportRecord, ExportSource, LeftOutObject, MetadataError, SenderState,
-    SignedLine, TransferContents, TransferHeader, TransferReceipt, WantedExport,
-};
 
 impl Transfers {
     pub(crate) async fn begin_export(

@@ -5,6 +5,8 @@
 
 use super::Transfers;
 use super::outgoing_requests::Subject;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{MetadataError, RecordIdentity};
 use metadata_state::queries::erasure::queue::due_erasure;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::queries::versions::find_object;
@@ -12,8 +14,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, SITE_SECRETS, SITES, SiteSecret};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{MetadataError, RecordIdentity};
 
 /// An object version whose erasure operators have approved.
 #[derive(Clone)]

@@ -3,6 +3,11 @@
 use super::{Transfers, damaged, refused};
 use crate::limits::{bounded_attributes, bounded_label};
 use crate::objects::tags::{self, MAX_TAGS};
+use messages::metadata::{
+    DatasetDescription, DatasetIdentity, Import, MetadataError, MirrorChange, MirrorStage,
+    MirrorWork, SignedLine, TransferContents, TransferHeader, TransferReceipt,
+};
+use messages::sites::Site;
 use metadata_core::random;
 use metadata_state::command::{
     Command, IncomingTransfer, NamespaceCommand, SealedMirrorChange, TransferCommand,
@@ -16,11 +21,6 @@ use types::ClusterId;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::secret::OutsideKey;
-use types::wire::metadata::{
-    DatasetDescription, DatasetIdentity, Import, MetadataError, MirrorChange, MirrorStage,
-    MirrorWork, SignedLine, TransferContents, TransferHeader, TransferReceipt,
-};
-use types::wire::sites::Site;
 
 /// A header that a known site has signed for this cluster.
 struct VerifiedHeader {

@@ -4,6 +4,11 @@
 use super::Transfers;
 use super::erasures::NamedRecord;
 use bytes::Bytes;
+use messages::destruction::DestructionTarget;
+use messages::letters::{ErasureAnswer, ErasureRequest};
+use messages::metadata::MetadataError;
+use messages::records::{MAX_RECORD_VERSIONS, RecordState};
+use messages::sites::RequestedErasure;
 use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::record_versions::record_versions;
 use metadata_state::queries::transfers::site_of;
@@ -11,11 +16,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{ERASURE_OUTCOMES, HeadRow, MIRRORS, RECEIVED, SiteSecret};
 use serde::{Deserialize, Serialize};
 use types::id::{BucketId, ErasureRequestId, VersionId};
-use types::wire::destruction::DestructionTarget;
-use types::wire::letters::{ErasureAnswer, ErasureRequest};
-use types::wire::metadata::MetadataError;
-use types::wire::records::{MAX_RECORD_VERSIONS, RecordState};
-use types::wire::sites::RequestedErasure;
 use types::{ClusterId, codec};
 
 /// What is sealed. Fields are only added.

@@ -6,6 +6,8 @@
 use super::Transfers;
 use super::held_requests::{ApprovedVersion, approved_versions};
 use crate::objects::changes::completed;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{Arrival, KeyHistory, MetadataError, ObjectState, RecordIdentity};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_kept_or_head, find_shown, find_view};
 use metadata_state::queries::erasure::heads_of;
@@ -16,8 +18,6 @@ use std::collections::BTreeMap;
 use types::encryption::ObjectEncryption;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{Arrival, KeyHistory, MetadataError, ObjectState, RecordIdentity};
 
 const MAX_KEYS: usize = 1000;
 /// The most contents of one key that are searched for a note. A mirror keeps thousands of a file that always changes.

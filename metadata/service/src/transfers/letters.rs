@@ -1,7 +1,10 @@
-//! Writes and reads the letters in which sites ask each other to erase, and answer (`types::wire::letters`).
+//! Writes and reads the letters in which sites ask each other to erase, and answer (`messages::letters`).
 
 use super::outgoing_requests::counterparts;
 use super::{Transfers, refused};
+use messages::letters::{ErasureMail, SiteLetter};
+use messages::metadata::{MetadataError, SignedLine};
+use messages::sites::{MAX_SITES, Site};
 use metadata_core::random;
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{exports_of, site_of};
@@ -9,9 +12,6 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{MIRRORS, RECEIVED, TableKey};
 use types::id::{BucketId, TransferId};
 use types::secret::OutsideKey;
-use types::wire::letters::{ErasureMail, SiteLetter};
-use types::wire::metadata::{MetadataError, SignedLine};
-use types::wire::sites::{MAX_SITES, Site};
 use types::{ClusterId, codec};
 
 /// Room for requests in one letter. In hex, it leaves most of a header to the card of the version.

@@ -4,6 +4,11 @@
 //! answer. The answer then takes its place, and has neither the key nor the ETag.
 
 use super::Transfers;
+use messages::destruction::DestructionTarget;
+use messages::letters::{ErasureAnswer, ErasureRequest};
+use messages::metadata::{MetadataError, RecordIdentity};
+use messages::records::{SiteFinding, TargetFinding};
+use messages::sites::OutstandingErasure;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::DueErasure;
 use metadata_state::queries::transfers::{exports_of, live_dataset};
@@ -14,11 +19,6 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use types::id::{BucketId, ErasureRequestId, VersionId};
 use types::name::ObjectKey;
-use types::wire::destruction::DestructionTarget;
-use types::wire::letters::{ErasureAnswer, ErasureRequest};
-use types::wire::metadata::{MetadataError, RecordIdentity};
-use types::wire::records::{SiteFinding, TargetFinding};
-use types::wire::sites::OutstandingErasure;
 use types::{ClusterId, codec};
 
 /// What is sealed. Fields are only added, also to the next two.

@@ -1,6 +1,11 @@
 //! What operators ask about sites, and what receipts of destructions cite.
 
 use super::{Transfers, refused};
+use messages::metadata::MetadataError;
+use messages::recovery::RecoveryPublicKey;
+use messages::sites::{
+    ExportScope, OutstandingExports, Site, SiteIdentity, SitesHealth, SitesReport,
+};
 use metadata_state::command::TransferCommand;
 use metadata_state::queries::lag::lags;
 use metadata_state::reply::Reply;
@@ -12,11 +17,6 @@ use seal::recovery::{RecoveryKey, seal_transfer_key};
 use std::collections::{BTreeMap, BTreeSet};
 use types::id::BucketId;
 use types::secret::OutsideKey;
-use types::wire::metadata::MetadataError;
-use types::wire::recovery::RecoveryPublicKey;
-use types::wire::sites::{
-    ExportScope, OutstandingExports, Site, SiteIdentity, SitesHealth, SitesReport,
-};
 
 impl Transfers {
     pub(crate) async fn add_site(&self, by: u64, site: Site) -> Result<bool, MetadataError> {

@@ -1,6 +1,9 @@
 //! What a bucket has sent and received, and the earlier states of a mirror.
 
 use super::Transfers;
+use messages::metadata::{
+    BucketTransfers, Dataset, LeftOutObject, LeftOutSummary, MetadataError, MirrorStatus, WallTime,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::TransferCommand;
 use metadata_state::feature_level;
@@ -15,9 +18,6 @@ use metadata_state::reply::{Reply, TransferRefusal};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DATASETS, ExportRow, MIRRORS, MirrorRow, TableKey};
 use types::id::BucketId;
-use types::wire::metadata::{
-    BucketTransfers, Dataset, LeftOutObject, LeftOutSummary, MetadataError, MirrorStatus, WallTime,
-};
 
 /// How many of the objects that are left out are named.
 const MAX_NAMED: usize = 100;

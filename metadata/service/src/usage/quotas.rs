@@ -6,6 +6,11 @@ use super::Usage;
 use crate::keys::reseal_walk;
 use crate::keys::rotation::key_versions;
 use crate::reclaim::lifecycle;
+use messages::metadata::{Bucket, MetadataError};
+use messages::usage::{
+    BucketUsage, LifecycleUsage, Quota, QuotaChange, QuotaCheck, QuotaHolder, TenantUsage,
+    UsageCount,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::apply;
 use metadata_state::command::{Command, NamespaceCommand};
@@ -20,11 +25,6 @@ use metadata_state::tables::{
 use std::collections::BTreeMap;
 use types::id::TenantId;
 use types::name::BucketName;
-use types::wire::metadata::{Bucket, MetadataError};
-use types::wire::usage::{
-    BucketUsage, LifecycleUsage, Quota, QuotaChange, QuotaCheck, QuotaHolder, TenantUsage,
-    UsageCount,
-};
 
 impl Usage {
     pub(crate) async fn bucket_usages(

@@ -2,6 +2,11 @@
 
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, bucket_name, profile};
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::accounts::{
+    AccessKeySecret, AccessKeyState, AccountService, Credential, NewAccessKey,
+};
+use messages::metadata::{CreateBucket, MetadataError};
 use std::sync::Arc;
 use strongroom_metadata::command::{ClusterCommand, NamespaceCommand, RaiseLevel};
 use strongroom_metadata::feature_level::KNOWN;
@@ -9,11 +14,6 @@ use strongroom_metadata::tables::{ACCESS_KEYS, AccessKeyRow, BUCKETS, DISCLOSED_
 use strongroom_metadata::{Command, Keyring, MetadataServer, Refusal, Reply, ServerConfig};
 use types::Label;
 use types::id::{BucketId, NodeId, RequestId, TenantId};
-use types::wire::MetadataService;
-use types::wire::accounts::{
-    AccessKeySecret, AccessKeyState, AccountService, Credential, NewAccessKey,
-};
-use types::wire::metadata::{CreateBucket, MetadataError};
 
 fn refused(machine: &Machine, command: ClusterCommand) -> Option<Refusal> {
     match machine.cluster(command) {

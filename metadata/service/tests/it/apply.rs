@@ -2,6 +2,7 @@
 
 use crate::fixture::{World, chunk_bytes, close_lease, key, open_lease, open_session, run_of};
 use bytes::Bytes;
+use messages::metadata::DeleteBucket;
 use strongroom_metadata::apply::{
     MAX_LEASES, MAX_SESSIONS, MAX_TICK_MS, MAX_UNANSWERED, SESSION_TTL_MS,
 };
@@ -16,7 +17,6 @@ use strongroom_metadata::{Refusal, Reply, Rows, StoreError};
 use types::id::{BlobId, BucketId, ChunkId, GroupId, LeaseId, NodeId};
 use types::placement::{Epoch, Slot};
 use types::size::ByteCount;
-use types::wire::metadata::DeleteBucket;
 
 /// A bucket's first refused write is noted (`losses.rs`). In this world, a refusal has nothing left to change.
 fn world_after_a_loss() -> World {

@@ -4,6 +4,11 @@ use crate::certificates::{note, withdraw};
 use crate::destruction::ask_for;
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, profile};
 use bytes::Bytes;
+use messages::AccountService;
+use messages::accounts::{AccessKeyState, NewAccessKey};
+use messages::approvals::ApprovalSubject;
+use messages::certificates::CertificateRole;
+use messages::metadata::MetadataError;
 use strongroom_metadata::apply::APPROVAL_MS;
 use strongroom_metadata::command::{
     ApprovalCommand, CertificateEvidence, ClusterCommand, Command, DowntimeCommand, RaiseLevel,
@@ -11,11 +16,6 @@ use strongroom_metadata::command::{
 use strongroom_metadata::{Keyring, MetadataServer, Refusal, Reply, ServerConfig};
 use types::Label;
 use types::id::TenantId;
-use types::wire::AccountService;
-use types::wire::accounts::{AccessKeyState, NewAccessKey};
-use types::wire::approvals::ApprovalSubject;
-use types::wire::certificates::CertificateRole;
-use types::wire::metadata::MetadataError;
 
 fn at(level: u16) -> Label {
     Label {

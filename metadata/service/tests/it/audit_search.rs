@@ -1,18 +1,18 @@
 //! Reports by the index, beside reports that read every record.
 
 use disk::sim::SimDisk;
+use messages::metadata::WallTime;
+use messages::origin::RequestOrigin;
+use messages::trail::{
+    AuditFilter, AuditGap, AuditKind, AuditRecord, AuditRow, Handover, HandoverPart, TrailAnchor,
+    TrailHead, TrailPiece, WantedRecords,
+};
 use seal::StorageKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use strongroom_metadata::trail::AuditTrail;
 use strongroom_metadata::trail::chain::TrailFrame;
 use strongroom_metadata::{RecordSelection, TrailCheck, TrailReading};
-use types::wire::metadata::WallTime;
-use types::wire::origin::RequestOrigin;
-use types::wire::trail::{
-    AuditFilter, AuditGap, AuditKind, AuditRecord, AuditRow, Handover, HandoverPart, TrailAnchor,
-    TrailHead, TrailPiece, WantedRecords,
-};
 use types::{ByteCount, LabelCatalogue, NodeId, codec};
 
 const OWN: NodeId = NodeId::new(1);

@@ -3,14 +3,15 @@
 use crate::cluster_settings::set;
 use crate::fixture::{Machine, World};
 use bytes::Bytes;
+use messages::trail::TrailHead;
 use seal::access_key::{AccountKey, PolicyContext, seal_policy};
-use strongroom_metadata::apply::{DAY_MS, MIN_TRAIL_DAYS};
+use strongroom_metadata::apply::MIN_TRAIL_DAYS;
 use strongroom_metadata::command::{ClusterCommand, Command, DowntimeCommand};
 use strongroom_metadata::tables::{CLOCK, ClockRow, TRAIL_ANCHORS};
 use strongroom_metadata::{Refusal, Reply};
 use types::NodeId;
 use types::cluster_settings::{Setting, SettingValue};
-use types::wire::trail::TrailHead;
+use types::lifecycle::DAY_MS;
 
 /// The end of a trail that was cut off is never forgotten, even if the trail grows beyond it again.
 #[test]

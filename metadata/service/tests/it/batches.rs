@@ -3,11 +3,11 @@
 use crate::fixture::{World, key};
 use crate::raft_audit::raise;
 use crate::raft_members::{grown, servers, stop};
+use messages::metadata::WallTime;
 use strongroom_metadata::command::{BatchedCommand, Delete, NamespaceCommand, SealedMirrorChange};
 use strongroom_metadata::feature_level::BATCHES;
 use strongroom_metadata::tables::REPLIES;
 use strongroom_metadata::{Command, Proposal, Refusal, Reply};
-use types::wire::metadata::WallTime;
 use types::{BucketId, NodeId, RequestId, SessionId};
 
 /// Commits that replace each other, one that is refused, and one that is repeated.

@@ -1,6 +1,7 @@
 //! A cluster whose first start was interrupted.
 
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, planned_groups, profile};
+use messages::metadata::MetadataError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use strongroom_metadata::BootstrapError;
@@ -8,7 +9,6 @@ use strongroom_metadata::tables::{DISKS, GROUP_EPOCHS, GROUPS};
 use strongroom_metadata::{Keyring, MetadataServer, ServerConfig};
 use types::placement::{Disk, Group};
 use types::profile::DiskClass;
-use types::wire::metadata::MetadataError;
 
 async fn server(disks: usize) -> Arc<MetadataServer> {
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);

@@ -2,11 +2,11 @@
 
 use crate::fixture::OverMemoryLog;
 use crate::service::Gateway;
+use messages::MetadataService;
+use messages::metadata::{DeleteBucket, MetadataError};
 use std::time::Duration;
 use strongroom_metadata::tables::{BUCKET_IDS, KEKS};
 use types::id::{BucketId, NodeId, SessionId};
-use types::wire::MetadataService;
-use types::wire::metadata::{DeleteBucket, MetadataError};
 
 /// The buckets with a key, and the number of ids without a bucket.
 fn keys_and_idle_ids(gateway: &Gateway) -> (Vec<u64>, usize) {

@@ -1,15 +1,15 @@
 //! Which certificates count, as the log decides it.
 
 use crate::fixture::Machine;
+use messages::admin::ServerRole;
+use messages::certificates::{CertificateRole as Role, KeyDigest};
+use messages::metadata::WallTime;
 use strongroom_metadata::apply::MAX_RENEWED_CERTIFICATES;
 use strongroom_metadata::command::{
     CertificateCommand, CertificateEvidence, ClusterCommand as C, Command, RaiseLevel,
 };
 use strongroom_metadata::tables::CERTIFICATES;
 use strongroom_metadata::{Refusal, Reply};
-use types::wire::admin::ServerRole;
-use types::wire::certificates::{CertificateRole as Role, KeyDigest};
-use types::wire::metadata::WallTime;
 
 const REFUSED: Reply = Reply::Refused(Refusal::NotAdmitted);
 

@@ -2,11 +2,11 @@
 
 use crate::fixture::{Machine, OverMemoryLog, World};
 use crate::rotation::{SHORT, gateway};
+use messages::MetadataService;
 use strongroom_metadata::command::ClusterCommand;
 use strongroom_metadata::tables::{CLUSTER_SETTINGS, DEAD_BLOBS};
 use strongroom_metadata::{Refusal, Reply};
 use types::cluster_settings::{Setting, SettingValue};
-use types::wire::MetadataService;
 
 /// Asks for a value in a cluster whose files say nothing.
 pub(crate) fn set(machine: &Machine, by: u64, setting: Setting, value: SettingValue) -> Reply {

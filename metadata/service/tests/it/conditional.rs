@@ -2,11 +2,11 @@
 
 use crate::service::Gateway;
 use futures::future::join_all;
-use types::size::ByteCount;
-use types::wire::MetadataService;
-use types::wire::metadata::{
+use messages::MetadataService;
+use messages::metadata::{
     CommitObject, DeleteObject, EtagMatch, LookupRange, MetadataError, WallTime, WriteCondition,
 };
+use types::size::ByteCount;
 
 const WRITERS: usize = 16;
 

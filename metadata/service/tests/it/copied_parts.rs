@@ -4,6 +4,10 @@ use crate::copies::{bytes_of, life};
 use crate::fixture::{key, profile};
 use crate::multipart::put;
 use crate::service::Gateway;
+use messages::MetadataService;
+use messages::metadata::{
+    CommitPart, CopyPart, CopySource, LocatedObject, LookupRange, MetadataError, WriteCondition,
+};
 use std::time::Duration;
 use strongroom_metadata::ServerConfig;
 use strongroom_metadata::tables::{BLOBS, MANIFESTS, PARTS, TableKey};
@@ -11,10 +15,6 @@ use types::Label;
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::id::{BlobId, BucketId, VersionId};
 use types::size::{ByteCount, ByteOffset, MIB};
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    CommitPart, CopyPart, CopySource, LocatedObject, LookupRange, MetadataError, WriteCondition,
-};
 
 /// A service with very short delays.
 async fn gateway() -> Gateway {

@@ -3,6 +3,11 @@
 use crate::fixture::{World, chunk_bytes, key};
 use crate::service::Gateway;
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::metadata::{
+    CommitObject, CopyObject, CopySource, EtagMatch, LocatedObject, Lookup, LookupRange,
+    MetadataError, Tags, WriteCondition,
+};
 use strongroom_metadata::command::{Commit, CopiedVersion, CopyObject as Copy, NamespaceCommand};
 use strongroom_metadata::tables::{BLOBS, DEAD_BLOBS, HEADS};
 use strongroom_metadata::{Refusal, Reply, Store};
@@ -11,11 +16,6 @@ use types::attributes::Attributes;
 use types::id::{BlobId, BucketId, VersionId};
 use types::manifest::BlobLocation;
 use types::size::{ByteCount, MIB};
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    CommitObject, CopyObject, CopySource, EtagMatch, LocatedObject, Lookup, LookupRange,
-    MetadataError, Tags, WriteCondition,
-};
 
 fn high() -> Label {
     Label {

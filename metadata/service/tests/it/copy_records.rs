@@ -4,15 +4,15 @@ use crate::fixture::{OverMemoryLog, bucket_name, key};
 use crate::rotation::{SHORT, gateway};
 use crate::service::Gateway;
 use crate::uploads::rows;
+use messages::MetadataService;
+use messages::destruction::{DeletionPlan, DestructionTarget};
+use messages::metadata::{Bucket, CommitPart, CopyPart, CopySource};
 use strongroom_metadata::copies::CopySearch;
 use strongroom_metadata::deletion_plan::count_page;
 use strongroom_metadata::tables::{COPIES, NAMESPACE_LEVEL};
 use types::codec;
 use types::id::VersionId;
 use types::size::{ByteCount, ByteOffset, MIB};
-use types::wire::MetadataService;
-use types::wire::destruction::{DeletionPlan, DestructionTarget};
-use types::wire::metadata::{Bucket, CommitPart, CopyPart, CopySource};
 
 impl Gateway {
     /// Goes on in a new bucket.

@@ -8,6 +8,11 @@ use crate::uploads::trial;
 use crate::usage::delete_bucket;
 use crate::versions::{NAMES, Step, Trial, committed, step};
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::metadata::{
+    Dataset, DatasetObjects, DropDataset, ListObjects, Lookup, LookupRange, MetadataError,
+    NameDataset, Versioning,
+};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,11 +28,6 @@ use strongroom_metadata::tables::{
 };
 use strongroom_metadata::{Refusal, Reply, Store};
 use types::id::{BucketId, VersionId};
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    Dataset, DatasetObjects, DropDataset, ListObjects, Lookup, LookupRange, MetadataError,
-    NameDataset, Versioning,
-};
 
 /// What a key shows: the version, and the value that stands for its tags.
 type Shown = BTreeMap<&'static str, (VersionId, u8)>;

@@ -4,6 +4,8 @@ use crate::destruction::{ask_for, number};
 use crate::fixture::{Machine, World, bucket_name, key};
 use crate::uploads::{check, next_sweep, rows, trial};
 use crate::usage::check_usage;
+use messages::destruction::{DeletionPlan, DestructionTarget, MAX_TARGETS};
+use messages::metadata::{BucketLock, LegalHold, SetBucketLock, SetVersioning, Versioning};
 use strongroom_metadata::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
 use strongroom_metadata::deletion_plan::count_page;
 use strongroom_metadata::tables::{
@@ -11,8 +13,6 @@ use strongroom_metadata::tables::{
 };
 use strongroom_metadata::{Refusal, Reply};
 use types::id::BucketId;
-use types::wire::destruction::{DeletionPlan, DestructionTarget, MAX_TARGETS};
-use types::wire::metadata::{BucketLock, LegalHold, SetBucketLock, SetVersioning, Versioning};
 
 impl World {
     fn keep_versions(&mut self) {

@@ -2,12 +2,12 @@
 
 use crate::fixture::Machine;
 use bytes::Bytes;
+use messages::destruction::{DestructionTarget, ErasedBy, MAX_REASON, MAX_WAIT_MS};
 use seal::{Kek, RingKey, wrap};
 use strongroom_metadata::command::{ClusterCommand, DestructionCommand, RingCommand};
 use strongroom_metadata::tables::{DESTRUCTIONS, KEKS, KekRow, RING_KEY};
 use strongroom_metadata::{Refusal, Reply};
 use types::id::{BucketId, NodeId};
-use types::wire::destruction::{DestructionTarget, ErasedBy, MAX_REASON, MAX_WAIT_MS};
 
 const HOUR_MS: u64 = 3_600_000;
 const BUCKET: BucketId = BucketId::new(5);

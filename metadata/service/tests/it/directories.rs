@@ -10,22 +10,22 @@ use crate::fixture::{Machine, OverMemoryLog};
 use bytes::Bytes;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use messages::AccountService;
+use messages::accounts::AccessKeySecret;
+use messages::directories::{
+    Directory, DirectorySecrets, DirectorySource, KeySetPlace, MappingRule, OpenIdSettings,
+    PublicDocument,
+};
+use messages::metadata::{MetadataError, WallTime};
+use messages::policies::PolicyChange;
+use messages::roles::{AssumedRole, FoundSession, IssuedSession, NewSession, SessionOrigin};
+use messages::sign_in::{Proof, SignIn, SignInRefusal};
 use serde::Serialize;
 use serde_json::{Value, json};
 use strongroom_metadata::command::{ClusterCommand, DirectoryCommand};
 use strongroom_metadata::raft::time::wall_now;
 use strongroom_metadata::tables::{Mapping, SignOutRow, SiteSecret};
 use strongroom_metadata::{Command, MetadataServer, Proposal, Reply, apply};
-use types::wire::AccountService;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::{
-    Directory, DirectorySecrets, DirectorySource, KeySetPlace, MappingRule, OpenIdSettings,
-    PublicDocument,
-};
-use types::wire::metadata::{MetadataError, WallTime};
-use types::wire::policies::PolicyChange;
-use types::wire::roles::{AssumedRole, FoundSession, IssuedSession, NewSession, SessionOrigin};
-use types::wire::sign_in::{Proof, SignIn, SignInRefusal};
 use types::{Label, TenantId, codec};
 
 /// Its members get the role `reader` at level 2.

@@ -2,11 +2,11 @@
 
 use crate::fixture::{Machine, OverMemoryLog, World};
 use crate::upkeep::{DELAY, gateway};
+use messages::downtime::{DOWNTIME_RANGE_MS, MAX_REASON};
 use std::time::Duration;
 use strongroom_metadata::apply::{DOWNTIME_PROPOSAL_TTL_MS, MAX_TICK_MS, SESSION_TTL_MS};
 use strongroom_metadata::command::{Command, DowntimeCommand, NamespaceCommand, Tick};
 use strongroom_metadata::{Refusal, Reply};
-use types::wire::downtime::{DOWNTIME_RANGE_MS, MAX_REASON};
 
 const DAY: u64 = 24 * 3_600_000;
 const OVER: Reply = Reply::Refused(Refusal::NoSuchDowntime);

@@ -2,14 +2,14 @@
 
 use crate::fixture::{Machine, World};
 use crate::upkeep::gateway;
+use messages::UpkeepService;
+use messages::events::{Event, EventKind, KEPT_EVENTS, MAX_LISTED_EVENTS};
+use messages::redundancy::{DiskContent, Redundancy};
+use messages::upkeep::DiskCapacityReport;
 use strongroom_metadata::apply::MAX_NOTED;
 use strongroom_metadata::command::ClusterCommand;
 use strongroom_metadata::tables::{EVENTS, SERVER_NAMES};
 use strongroom_metadata::{Refusal, Reply};
-use types::wire::UpkeepService;
-use types::wire::events::{Event, EventKind, KEPT_EVENTS, MAX_LISTED_EVENTS};
-use types::wire::redundancy::{DiskContent, Redundancy};
-use types::wire::upkeep::DiskCapacityReport;
 use types::{ByteCount, NodeId};
 
 fn record(machine: &Machine, texts: impl IntoIterator<Item = u64>) -> Reply {

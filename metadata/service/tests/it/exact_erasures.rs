@@ -3,15 +3,15 @@
 use crate::destruction::{ask_for, number};
 use crate::fixture::{Machine, OverMemoryLog, key, profile};
 use crate::service::Gateway;
+use messages::MetadataService;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{LookupRange, MetadataError};
 use strongroom_metadata::command::{ClusterCommand, Command, DeleteTarget, DestructionCommand};
 use strongroom_metadata::feature_level::EXACT_ERASURES;
 use strongroom_metadata::reply::TransferRefusal;
 use strongroom_metadata::tables::{APPROVALS, DESTRUCTIONS, HEADS};
 use strongroom_metadata::{Refusal, Reply, ServerConfig};
 use types::id::VersionId;
-use types::wire::MetadataService;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{LookupRange, MetadataError};
 
 const WAIT_SECONDS: u64 = 5;
 

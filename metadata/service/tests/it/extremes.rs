@@ -2,6 +2,16 @@
 
 use crate::fixture::{World, bucket_name, key, profile};
 use bytes::Bytes;
+use messages::admin::ServerRole;
+use messages::approvals::ApprovalSubject;
+use messages::labels::Relabel;
+use messages::metadata::{
+    AbortUpload, BucketLock, CreateBucket, DefaultRetention, DeleteBucket, DropDataset,
+    ListObjects, LockChange, Lookup, LookupRange, NameDataset, ObjectVersion, Retention,
+    RetentionMode, RetentionPeriod, SetBucketLock, SetVersioning, Versioning, WallTime, WrittenRun,
+};
+use messages::upkeep::{CompletedRepair, RunSlot};
+use messages::usage::{LimitChange, QuotaChange, QuotaHolder};
 use proptest::prelude::*;
 use proptest::sample::select;
 use strongroom_metadata::command::{
@@ -23,16 +33,6 @@ use types::id::{
 use types::placement::{Disk, Epoch, GroupMember, Slot};
 use types::profile::DiskClass;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::admin::ServerRole;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::labels::Relabel;
-use types::wire::metadata::{
-    AbortUpload, BucketLock, CreateBucket, DefaultRetention, DeleteBucket, DropDataset,
-    ListObjects, LockChange, Lookup, LookupRange, NameDataset, ObjectVersion, Retention,
-    RetentionMode, RetentionPeriod, SetBucketLock, SetVersioning, Versioning, WallTime, WrittenRun,
-};
-use types::wire::upkeep::{CompletedRepair, RunSlot};
-use types::wire::usage::{LimitChange, QuotaChange, QuotaHolder};
 
 /// The ends of 64 bits, of 32 and of 48 bits, and small numbers, which are ids of existing things.
 fn number() -> impl Strategy<Value = u64> {

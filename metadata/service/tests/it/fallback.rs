@@ -2,6 +2,7 @@
 
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, World, profile, run_of};
 use crate::reclaim::pending_deletions;
+use messages::MetadataService;
 use std::collections::BTreeSet;
 use strongroom_metadata::command::{GroupSummary, NamespaceCommand, RaiseLevel};
 use strongroom_metadata::tables::{BLOBS, BlobRowLocation, REPAIRS};
@@ -11,7 +12,6 @@ use strongroom_metadata::{
 use types::id::{DiskId, GroupId};
 use types::placement::{Disk, Epoch, Group, Slot};
 use types::profile::{DiskClass, Profile};
-use types::wire::MetadataService;
 
 const GROUP: GroupId = GroupId::new(9000);
 

@@ -1,6 +1,7 @@
 //! A state machine with disks, groups and a bucket, and commands for the tests.
 
 use bytes::Bytes;
+use messages::metadata::{CreateBucket, WriteLease, WrittenRun};
 use strongroom_metadata::command::{
     ClusterCommand, Commit, CommittedLocation, Delete, GroupSummary, MakeBucket, NamespaceCommand,
 };
@@ -16,7 +17,6 @@ use types::name::{BucketName, ObjectKey};
 use types::placement::{Disk, Epoch, GroupMember, Slot};
 use types::profile::{DiskClass, Profile};
 use types::size::ByteCount;
-use types::wire::metadata::{CreateBucket, WriteLease, WrittenRun};
 
 pub(crate) use memory_log::{Machine, MemoryLog, Outage};
 

@@ -2,6 +2,9 @@
 
 use crate::fallback::{add_server, server};
 use crate::fixture::{OverMemoryLog, profile};
+use messages::upkeep::DiskCapacityReport;
+use messages::upkeep_news::SlotSizes;
+use messages::{MetadataService, UpkeepService};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,9 +14,6 @@ use strongroom_metadata::shared_servers::SharedServers;
 use strongroom_metadata::tables::GROUP_EPOCHS;
 use types::placement::{Disk, Group, GroupTable, Slot, TableUpdate};
 use types::profile::DiskClass;
-use types::wire::upkeep::DiskCapacityReport;
-use types::wire::upkeep_news::SlotSizes;
-use types::wire::{MetadataService, UpkeepService};
 use types::{ByteCount, DiskId, codec};
 
 /// Long enough for the cluster to be calm, and for all slots to move.

@@ -35,6 +35,10 @@ mod versions;
 
 use crate::fixture::{World, bucket_name, key, profile};
 use bytes::Bytes;
+use messages::accounts::{AccessKeyInfo, AccessKeyState, User};
+use messages::metadata::{
+    Bucket, CreateBucket, DeleteBucket, Session, WallTime, WriteLease, WrittenRun,
+};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -56,10 +60,6 @@ use types::manifest::ChunkRun;
 use types::placement::{Disk, Epoch, Group, GroupMember, Slot};
 use types::profile::DiskClass;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState, User};
-use types::wire::metadata::{
-    Bucket, CreateBucket, DeleteBucket, Session, WallTime, WriteLease, WrittenRun,
-};
 
 /// A folder of samples, one file each.
 struct Samples {
@@ -194,7 +194,7 @@ fn commit(place: CommittedLocation) -> Commit {
 
 /// The file has the digest of a bucket, so it also shows if the digest is computed in another way.
 fn fenced_commit() -> Command {
-    let mut fence = types::wire::metadata::BucketFence::around(&[bucket()]);
+    let mut fence = messages::metadata::BucketFence::around(&[bucket()]);
     fence.up_to = Some(Box::new(label()));
     let sealed = Bytes::from_static(b"sealed");
     Command::Namespace(NamespaceCommand::Commit(Commit {

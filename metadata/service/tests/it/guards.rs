@@ -4,15 +4,15 @@ use crate::fixture::{OverMemoryLog, key};
 use crate::rotation::{SHORT, gateway};
 use crate::service::Gateway;
 use crate::uploads::rows;
+use messages::MetadataService;
+use messages::metadata::{
+    DeleteObject, DropDataset, MetadataError, NameDataset, ObjectGuards, ObjectVersion,
+    SetObjectAcl, SetTags, SetVersioning, Tags, Versioning, WriteCondition,
+};
 use strongroom_metadata::tables::{LAST_GUARDS, NAMESPACE_LEVEL};
 use types::Label;
 use types::acl::{Acl, AclPermission, Grantee};
 use types::id::{BucketId, VersionId};
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    DeleteObject, DropDataset, MetadataError, NameDataset, ObjectGuards, ObjectVersion,
-    SetObjectAcl, SetTags, SetVersioning, Tags, Versioning, WriteCondition,
-};
 
 const OBJECT: &str = "object";
 

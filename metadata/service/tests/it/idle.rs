@@ -4,13 +4,13 @@ use crate::fixture::{OverMemoryLog, key};
 use crate::service::Gateway;
 use client::{Client, ClientConfig};
 use disk::sim::SimDisk;
+use messages::metadata::{Tags, WriteCondition};
 use std::sync::Arc;
 use std::time::Duration;
 use storage_node::upkeep::{BackgroundShardStore, UpkeepConfig, UpkeepWorker};
 use storage_node::{DiskDevice, Node, Stamp, VolumeLimits, WatchConfig, stamp};
 use types::attributes::Attributes;
 use types::placement::GroupTable;
-use types::wire::metadata::{Tags, WriteCondition};
 use types::{ByteCount, ClusterId};
 
 const CLUSTER: ClusterId = ClusterId::new([1; 16]);

@@ -1,11 +1,11 @@
 //! Tokens, and the servers that join with them.
 
 use crate::fixture::Machine;
+use messages::admin::ServerRole;
 use strongroom_metadata::command::ClusterCommand as C;
 use strongroom_metadata::tables::{NODES, TOKENS};
 use strongroom_metadata::{Refusal, Reply};
 use types::NodeId;
-use types::wire::admin::ServerRole;
 
 const HOUR: u64 = 3_600_000;
 const MINE: [u8; 32] = [1; 32];

@@ -2,6 +2,7 @@
 
 use crate::fixture::{Machine, World};
 use bytes::Bytes;
+use messages::admin::ServerRole;
 use strongroom_metadata::apply::{APPROVAL_MS, MAX_LABEL_WORDS};
 use strongroom_metadata::command::{ClusterCommand, Command, DowntimeCommand, LabelWord};
 use strongroom_metadata::tables::LABEL_NAMES;
@@ -9,7 +10,6 @@ use strongroom_metadata::{Refusal, Reply};
 use types::Label;
 use types::id::TenantId;
 use types::label_catalogue::{LabelEntry, LabelKind};
-use types::wire::admin::ServerRole;
 
 type Names<'a> = &'a [(LabelKind, u32, &'a str)];
 

@@ -5,6 +5,8 @@ mod transitions;
 use crate::fixture::{Machine, OverMemoryLog, World, key};
 use crate::service::Gateway;
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::metadata::{BucketSetting, ListVersions, SetVersioning, Tags, Versioning, WallTime};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use strongroom_metadata::command::{
@@ -19,10 +21,6 @@ use strongroom_metadata::{Refusal, Reply};
 use types::id::VersionId;
 use types::lifecycle::{
     DAY_MS, Expiration, LifecycleRule, LifecycleRules, OldVersionExpiration, RuleFilter, due_ms,
-};
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    BucketSetting, ListVersions, SetVersioning, Tags, Versioning, WallTime,
 };
 
 const HOUR_MS: u64 = DAY_MS / 24;
@@ -540,7 +538,7 @@ async fn a_leader_carries_out_sealed_rules() {
         put.tags = Tags(vec![("temporary".to_owned(), value.to_owned())]);
         gateway.server.commit_object(put).await.unwrap();
     }
-    let set = types::wire::metadata::SetBucketSetting {
+    let set = messages::metadata::SetBucketSetting {
         request: gateway.request(),
         bucket: gateway.bucket.id,
         kind: BucketSetting::Lifecycle,
@@ -606,7 +604,7 @@ async fn buckets_are_walked_side_by_side() {
             let (put, _) = gateway.inline(&number.to_string(), 1).await;
             gateway.server.commit_object(put).await.unwrap();
         }
-        let set = types::wire::metadata::SetBucketSetting {
+        let set = messages::metadata::SetBucketSetting {
             request: gateway.request(),
             bucket,
             kind: BucketSetting::Lifecycle,

@@ -2,6 +2,7 @@
 
 use crate::fixture::{Machine, key};
 use bytes::Bytes;
+use messages::metadata::{ListObjects, WallTime};
 use proptest::prelude::*;
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -13,7 +14,6 @@ use strongroom_metadata::tables::{HEADS, HeadRow};
 use strongroom_metadata::txn::{RowIter, Rows};
 use types::id::{BucketId, VersionId};
 use types::size::ByteCount;
-use types::wire::metadata::{ListObjects, WallTime};
 
 fn head() -> HeadRow {
     HeadRow {

@@ -5,6 +5,9 @@ use crate::fixture::{Machine, OverMemoryLog, World, key};
 use crate::rotation::{SHORT, gateway};
 use crate::service::Gateway;
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::admin::ServerRole;
+use messages::metadata::{BucketSetting, Versioning};
 use std::collections::BTreeMap;
 use strongroom_metadata::command::{
     ClusterCommand, NamespaceCommand, RingCommand, SealedTags, SetAttributes, SetBucketSetting,
@@ -14,9 +17,6 @@ use strongroom_metadata::tables::{DESTRUCTIONS, HEADS, KEKS, NODES, NodeRow, RIN
 use strongroom_metadata::{Refusal, Reply, ring_seals};
 use types::Label;
 use types::id::{BucketId, NodeId, VersionId};
-use types::wire::MetadataService;
-use types::wire::admin::ServerRole;
-use types::wire::metadata::{BucketSetting, Versioning};
 
 const SEALED: Bytes = Bytes::from_static(b"sealed");
 

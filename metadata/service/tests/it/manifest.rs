@@ -2,6 +2,9 @@
 
 use crate::fixture::{Machine, key};
 use bytes::Bytes;
+use messages::metadata::{
+    Bucket, ListParts, Lookup, LookupRange, MAX_EXTENTS, MetadataError, WallTime,
+};
 use proptest::prelude::*;
 use std::cell::Cell;
 use strongroom_metadata::manifest::{Manifest, ManifestError, draft_manifest};
@@ -12,9 +15,6 @@ use types::Label;
 use types::block::SEAL_OVERHEAD;
 use types::id::{BlobId, BucketId, TenantId, VersionId};
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
-    Bucket, ListParts, Lookup, LookupRange, MAX_EXTENTS, MetadataError, WallTime,
-};
 
 /// A byte of an object: its part, its blob, and its position there.
 type Byte = (u32, BlobId, u64);

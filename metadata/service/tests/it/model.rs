@@ -2,6 +2,7 @@
 
 use crate::fixture::{Machine, World, key, run_of};
 use crate::usage::check_usage;
+use messages::metadata::WallTime;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_metadata::command::{Command, Commit, NamespaceCommand};
@@ -13,7 +14,6 @@ use strongroom_metadata::tables::{
 use strongroom_metadata::{Proposal, Reply, StoreError, apply};
 use types::id::{BlobId, VersionId};
 use types::placement::Epoch;
-use types::wire::metadata::WallTime;
 
 #[derive(Clone, Debug)]
 enum Step {

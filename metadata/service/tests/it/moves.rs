@@ -4,15 +4,15 @@ use crate::fixture::OverMemoryLog;
 use crate::fixture::chunk_bytes;
 use crate::service::Gateway;
 use crate::upkeep::{gateway, member};
+use messages::metadata::{MetadataError, WrittenLocation};
+use messages::upkeep::{DiskCapacityReport, MoveTask};
+use messages::{MetadataService, UpkeepService};
 use std::time::Duration;
 use strongroom_metadata::Reply;
 use strongroom_metadata::command::{BeginMove, ClusterCommand, Command, EndMove, NamespaceCommand};
 use strongroom_metadata::tables::*;
 use types::id::DiskId;
 use types::placement::{Disk, Epoch, GroupState, GroupTable, Slot, SlotMove};
-use types::wire::metadata::{MetadataError, WrittenLocation};
-use types::wire::upkeep::{DiskCapacityReport, MoveTask};
-use types::wire::{MetadataService, UpkeepService};
 use types::{ByteCount, ShardKey};
 
 const ROUND: Duration = Duration::from_millis(1100);

@@ -4,6 +4,12 @@ use crate::fixture::OverMemoryLog;
 use crate::fixture::key;
 use crate::service::Gateway;
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::metadata::{
+    AbortUpload, CommitPart, CompleteUpload, CreateUpload, DeleteBucket, DeleteObject, EtagMatch,
+    ListParts, ListUploads, LookupRange, MetadataError, PartPage, SelectedPart, Tags, UploadEntry,
+    UploadedPart, WriteCondition, WrittenLocation,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use strongroom_metadata::ServerConfig;
@@ -12,12 +18,6 @@ use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::id::{BlobId, BucketId, VersionId};
 use types::secret::DataKey;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    AbortUpload, CommitPart, CompleteUpload, CreateUpload, DeleteBucket, DeleteObject, EtagMatch,
-    ListParts, ListUploads, LookupRange, MetadataError, PartPage, SelectedPart, Tags, UploadEntry,
-    UploadedPart, WriteCondition, WrittenLocation,
-};
 
 const SEALED_WITH: (ChecksumAlgorithm, ChecksumKind) =
     (ChecksumAlgorithm::Crc32, ChecksumKind::Composite);

@@ -4,6 +4,12 @@ use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, bucket_name, pro
 use crate::rotation::{SHORT, gateway};
 use crate::service::Gateway;
 use bytes::Bytes;
+use messages::metadata::{
+    CommitObject, CreateBucket, CreateUpload, LockChange, MetadataError, NamedKey, Retention,
+    RetentionMode, SetObjectLock, WallTime,
+};
+use messages::named_keys::{NamedKeyChange, NewNamedKey};
+use messages::{AccountService, MetadataService};
 use seal::RingKey;
 use seal::access_key::ring_key_version;
 use std::sync::Arc;
@@ -14,12 +20,6 @@ use strongroom_metadata::{Keyring, MetadataServer, Refusal, Reply, ServerConfig}
 use types::Label;
 use types::encryption::{NamedKeyUse, ObjectEncryption};
 use types::id::{BucketId, NodeId, RequestId, SessionId, TenantId, VersionId};
-use types::wire::metadata::{
-    CommitObject, CreateBucket, CreateUpload, LockChange, MetadataError, NamedKey, Retention,
-    RetentionMode, SetObjectLock, WallTime,
-};
-use types::wire::named_keys::{NamedKeyChange, NewNamedKey};
-use types::wire::{AccountService, MetadataService};
 
 const DAY_MS: u64 = 24 * 3_600_000;
 const TENANT: TenantId = TenantId::new(7);

@@ -3,6 +3,12 @@
 use crate::fixture::{Machine, OverMemoryLog, World, key, profile};
 use crate::service::Gateway;
 use crate::usage::delete_bucket;
+use messages::MetadataService;
+use messages::metadata::{
+    BucketLock, CommitObject, DefaultRetention, DeleteObject, LegalHold, LockChange, MetadataError,
+    ObjectLock, ObjectVersion, Retention, RetentionMode, RetentionPeriod, SetBucketLock,
+    SetVersioning, Versioning, WallTime, WriteCondition,
+};
 use metadata_state::restore::restored_rows::{RecoveryNotes, restore_rows};
 use proptest::prelude::*;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -16,12 +22,6 @@ use strongroom_metadata::tables::{
 use strongroom_metadata::versions::find_object;
 use strongroom_metadata::{Refusal, Reply, ServerConfig};
 use types::id::VersionId;
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    BucketLock, CommitObject, DefaultRetention, DeleteObject, LegalHold, LockChange, MetadataError,
-    ObjectLock, ObjectVersion, Retention, RetentionMode, RetentionPeriod, SetBucketLock,
-    SetVersioning, Versioning, WallTime, WriteCondition,
-};
 
 const NAMES: [&str; 3] = ["a", "a\0", "b/c"];
 const DAY: u64 = 86_400_000;

@@ -5,6 +5,13 @@ use crate::fixture::{MemoryLog, Outage, OverMemoryLog, World, key, profile};
 use crate::reclaim::pending_deletions;
 use crate::uploads::{check, rows};
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{
+    AUTOMATIC_VERSIONS, DatasetIdentity, ExportRecord, Lookup, LookupRange, MirrorStage, WallTime,
+};
+use messages::recovery::RecoveryPublicKey;
+use messages::sites::{CaCertificate, LabelPair, Site, SiteIdentity};
 use metadata_state::queries::past_states::{MAX_NAMED_STATES, kept_states, unneeded_versions};
 use metadata_state::queries::transfers::versions_of_bucket;
 use std::sync::Arc;
@@ -18,13 +25,6 @@ use strongroom_metadata::tables::{
 use strongroom_metadata::{Keyring, MetadataServer, Refusal, Reply, ServerConfig, Store};
 use types::Label;
 use types::id::{BucketId, ClusterId, TransferId, VersionId};
-use types::wire::MetadataService;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{
-    AUTOMATIC_VERSIONS, DatasetIdentity, ExportRecord, Lookup, LookupRange, MirrorStage, WallTime,
-};
-use types::wire::recovery::RecoveryPublicKey;
-use types::wire::sites::{CaCertificate, LabelPair, Site, SiteIdentity};
 
 const SENDER: ClusterId = ClusterId::new([0xc1; 16]);
 const KEEP: Duration = Duration::from_secs(60);

@@ -1,6 +1,12 @@
 //! Policies of users, and groups of users.
 
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, profile};
+use messages::accounts::{AccountService, NewAccessKey, PolicyDocument};
+use messages::metadata::MetadataError;
+use messages::policies::{
+    MAX_GROUP_POLICY_BYTES, MAX_GROUPS_OF_USER, MAX_USER_POLICY_BYTES, PolicyChange, PolicyHolder,
+    PolicyRefusal,
+};
 use std::sync::Arc;
 use strongroom_metadata::command::RaiseLevel;
 use strongroom_metadata::feature_level::KNOWN;
@@ -8,12 +14,6 @@ use strongroom_metadata::tables::{GROUP_MEMBERS, POLICIES, PolicyRow};
 use strongroom_metadata::{Command, Keyring, MetadataServer, ServerConfig};
 use types::Label;
 use types::id::TenantId;
-use types::wire::accounts::{AccountService, NewAccessKey, PolicyDocument};
-use types::wire::metadata::MetadataError;
-use types::wire::policies::{
-    MAX_GROUP_POLICY_BYTES, MAX_GROUPS_OF_USER, MAX_USER_POLICY_BYTES, PolicyChange, PolicyHolder,
-    PolicyRefusal,
-};
 
 type Service = Arc<MetadataServer>;
 

@@ -2,13 +2,13 @@
 
 use crate::fixture::World;
 use crate::usage::{TENANT, check_usage, delete_bucket, exceeded, set_quota, usage_of};
+use messages::usage::{ExceededQuota, Quota, QuotaHolder};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use strongroom_metadata::command::NamespaceCommand;
 use strongroom_metadata::tables::PARTS;
 use strongroom_metadata::{Refusal, Reply};
 use types::id::{BucketId, VersionId};
-use types::wire::usage::{ExceededQuota, Quota, QuotaHolder};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

@@ -3,16 +3,16 @@
 use crate::fixture::{bucket_name, key};
 use crate::service::Gateway;
 use futures::future::join_all;
+use messages::metadata::MetadataError;
+use messages::usage::{
+    BucketUsage, ExceededQuota, LimitChange, Quota, QuotaChange, QuotaCheck, QuotaHolder, Usage,
+    UsageCount,
+};
+use messages::{AccountService, MetadataService, UsageService};
 use std::time::{Duration, Instant};
 use types::Label;
 use types::id::{BucketId, TenantId, VersionId};
 use types::size::ByteCount;
-use types::wire::metadata::MetadataError;
-use types::wire::usage::{
-    BucketUsage, ExceededQuota, LimitChange, Quota, QuotaChange, QuotaCheck, QuotaHolder, Usage,
-    UsageCount,
-};
-use types::wire::{AccountService, MetadataService, UsageService};
 
 const TENANT: TenantId = TenantId::new(1);
 

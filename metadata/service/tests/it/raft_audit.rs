@@ -2,14 +2,14 @@
 
 use crate::raft_members::{grown, leads, servers, stop};
 use crate::raft_support::{Server, keep, kept};
+use messages::admin::AuditFinding;
+use messages::metadata::WallTime;
 use std::time::Duration;
 use strongroom_metadata::command::RaiseLevel;
 use strongroom_metadata::feature_level::{self, KNOWN};
 use strongroom_metadata::raft::{RaftNode, StartError};
 use strongroom_metadata::{Command, LogError, Proposal, Store, StoreError};
 use types::NodeId;
-use types::wire::admin::AuditFinding;
-use types::wire::metadata::WallTime;
 
 /// Longer than a server takes to notice the result of an audit.
 const NOTICED: Duration = Duration::from_secs(60);

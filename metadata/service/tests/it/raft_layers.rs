@@ -5,6 +5,7 @@ use crate::raft_support::{Server, eventually, keep, keep_bytes, kept};
 use disk::DiskIo;
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use futures::FutureExt;
+use messages::metadata::WallTime;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -17,7 +18,6 @@ use strongroom_metadata::feature_level::LAYERED_SNAPSHOTS;
 use strongroom_metadata::raft::{Network, RaftNode, is_row_file};
 use strongroom_metadata::{Command, Proposal};
 use tempfile::TempDir;
-use types::wire::metadata::WallTime;
 use types::{ByteCount, ByteOffset};
 
 /// Rows at the beginning.

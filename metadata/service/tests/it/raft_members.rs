@@ -1,10 +1,10 @@
 //! Metadata servers are added and removed, and hand over leadership.
 
 use crate::raft_support::{Server, eventually, keep, kept, propose_somewhere};
+use messages::admin::AddMemberProgress;
 use std::time::Duration;
 use strongroom_metadata::raft::{MembershipError, Network, RaftNode};
 use types::NodeId;
-use types::wire::admin::AddMemberProgress;
 
 pub(crate) fn servers(count: u64) -> Vec<Server> {
     let network = Network::new();

@@ -3,6 +3,7 @@
 use disk::sim::SimDisk;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::metadata::WallTime;
 use seal::StorageKey;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -13,7 +14,6 @@ use strongroom_metadata::tables::KEKS;
 use strongroom_metadata::{LogError, Store, StoreError};
 use tempfile::TempDir;
 use tokio::time::Instant;
-use types::wire::metadata::WallTime;
 use types::{BucketId, NodeId};
 
 /// Loses all messages from and to servers that are cut off.

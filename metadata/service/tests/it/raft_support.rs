@@ -2,6 +2,7 @@
 
 use disk::DiskIo;
 use disk::sim::SimDisk;
+use messages::metadata::WallTime;
 use seal::StorageKey;
 use std::path::Path;
 use std::sync::{Arc, Mutex, Weak};
@@ -12,7 +13,6 @@ use strongroom_metadata::store::RowCacheConfig;
 use strongroom_metadata::tables::KEKS;
 use strongroom_metadata::{LogError, Reply, Store};
 use tempfile::TempDir;
-use types::wire::metadata::WallTime;
 use types::{BucketId, ByteCount, NodeId};
 
 /// Text that must not appear in any file.

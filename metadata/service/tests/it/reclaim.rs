@@ -3,6 +3,8 @@
 
 use crate::fixture::{World, close_lease, run_of};
 use crate::uploads::trial;
+use messages::metadata::{Lookup, LookupRange, MetadataError, WallTime, WrittenRun};
+use messages::upkeep::{CompletedRepair, MAX_TASKS, RunSlot};
 use metadata_state::queries::shard_deletions::{
     MAX_SKIPPED, is_any_pending, new_reports, pending_runs,
 };
@@ -16,8 +18,6 @@ use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply, Store};
 use types::id::{BlobId, ChunkId, GroupId};
 use types::placement::{Epoch, Slot};
-use types::wire::metadata::{Lookup, LookupRange, MetadataError, WallTime, WrittenRun};
-use types::wire::upkeep::{CompletedRepair, MAX_TASKS, RunSlot};
 
 const SHARDS: u8 = 6;
 

@@ -2,6 +2,7 @@
 
 use crate::destruction::{ask_for, kek_under, number};
 use crate::fixture::Machine;
+use messages::recovery::{KeyFilesState, RecoveryPublicKey};
 use seal::RingKey;
 use seal::recovery::RecoveryKey;
 use strongroom_metadata::command::{
@@ -13,7 +14,6 @@ use strongroom_metadata::tables::{DESTRUCTIONS, KEKS, RECOVERY, RING_KEY, RingRo
 use strongroom_metadata::{ClusterKeys, Command, Refusal, Reply};
 use types::ClusterId;
 use types::id::BucketId;
-use types::wire::recovery::{KeyFilesState, RecoveryPublicKey};
 
 fn key(number: u8) -> RecoveryPublicKey {
     RecoveryPublicKey(vec![number; 97])

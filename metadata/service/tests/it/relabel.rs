@@ -5,15 +5,15 @@ use crate::rotation::{SHORT, gateway};
 use crate::service::Gateway;
 use crate::uploads::{check, rows};
 use crate::usage::check_usage;
+use messages::MetadataService;
+use messages::labels::{Relabel, Relabelled};
+use messages::metadata::{
+    CompleteUpload, ListUploads, MetadataError, NameDataset, SelectedPart, WriteCondition,
+};
 use strongroom_metadata::apply::{APPROVAL_MS, MAX_EARLIER_LABELS};
 use strongroom_metadata::command::{Command, DowntimeCommand};
 use strongroom_metadata::tables::{FENCED_UPLOADS, NAMESPACE_LEVEL, PARTS, UPLOADS};
 use types::Label;
-use types::wire::MetadataService;
-use types::wire::labels::{Relabel, Relabelled};
-use types::wire::metadata::{
-    CompleteUpload, ListUploads, MetadataError, NameDataset, SelectedPart, WriteCondition,
-};
 
 fn level(level: u16) -> Label {
     Label {

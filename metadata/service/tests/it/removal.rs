@@ -4,14 +4,14 @@ use crate::fixture::{OverMemoryLog, chunk_bytes, key};
 use crate::multipart::checksums;
 use crate::service::Gateway;
 use crate::upkeep::gateway;
+use messages::admin::UnreadableObject;
+use messages::metadata::{CommitPart, MetadataError, WrittenLocation};
+use messages::{MetadataService, UpkeepService};
 use std::time::Duration;
 use strongroom_metadata::command::{ClusterCommand, Command};
 use strongroom_metadata::{Refusal, Reply};
 use types::placement::{Disk, Slot};
 use types::profile::DiskClass;
-use types::wire::admin::UnreadableObject;
-use types::wire::metadata::{CommitPart, MetadataError, WrittenLocation};
-use types::wire::{MetadataService, UpkeepService};
 use types::{DiskId, NodeId};
 
 /// Waits until the feature level has risen.

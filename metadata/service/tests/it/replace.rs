@@ -5,6 +5,9 @@ use crate::fixture::profile;
 use crate::service::Gateway;
 use crate::upkeep::{gateway, member};
 use futures::FutureExt;
+use messages::metadata::MetadataError;
+use messages::upkeep::CompletedRepair;
+use messages::{MetadataService, UpkeepService};
 use std::collections::BTreeSet;
 use strongroom_metadata::command::{ClusterCommand, Command, GroupSummary, MemberSwap};
 use strongroom_metadata::replacement_planner::{ReplacementStep, next_step};
@@ -14,9 +17,6 @@ use tokio::task::yield_now;
 use types::id::{DiskId, GroupId, NodeId};
 use types::placement::{Disk, Epoch, GroupMember, GroupTable, Slot};
 use types::profile::DiskClass;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::CompletedRepair;
-use types::wire::{MetadataService, UpkeepService};
 
 /// The next step follows from the group, from what commits know about it, and from what was recorded.
 #[test]

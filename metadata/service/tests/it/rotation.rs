@@ -3,6 +3,13 @@
 use crate::fixture::{Machine, OverMemoryLog, key};
 use crate::multipart::put;
 use crate::service::Gateway;
+use messages::metadata::{
+    BucketSetting, DeleteBucket, ListVersions, Lookup, LookupRange, MAX_SETTING_BYTES,
+    MetadataError, SetBucketTags, SetTags, Tags, VersionEntry, Versioning, WallTime,
+    WriteCondition,
+};
+use messages::usage::BucketKeyVersions;
+use messages::{MetadataService, UsageService};
 use std::time::Duration;
 use strongroom_metadata::ServerConfig;
 use strongroom_metadata::command::{NamespaceCommand, RaiseLevel};
@@ -11,13 +18,6 @@ use strongroom_metadata::tables::{
     DELETION_HOLD, DeletionHoldRow, KEKS, RESEAL_WALKS, SealedRow, TableKey,
 };
 use strongroom_metadata::{Command, Refusal, Reply, Store, stale_rows};
-use types::wire::metadata::{
-    BucketSetting, DeleteBucket, ListVersions, Lookup, LookupRange, MAX_SETTING_BYTES,
-    MetadataError, SetBucketTags, SetTags, Tags, VersionEntry, Versioning, WallTime,
-    WriteCondition,
-};
-use types::wire::usage::BucketKeyVersions;
-use types::wire::{MetadataService, UsageService};
 
 /// How long a wrap is valid here.
 pub(crate) const SHORT: Duration = Duration::from_secs(20);

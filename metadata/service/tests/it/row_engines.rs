@@ -6,15 +6,15 @@ use crate::raft_members::{grown, servers, stop};
 use crate::raft_support::{Server, eventually, keep, kept};
 use crate::service::Gateway;
 use crate::upkeep::DELAY;
+use messages::admin::AuditFinding;
+use messages::row_cache::RowEngine::{self, Lsm, Sled};
+use messages::{MetadataService, UpkeepService};
 use std::path::Path;
 use strongroom_metadata::feature_level::KNOWN;
 use strongroom_metadata::raft::{Network, RaftNode};
 use strongroom_metadata::store::{ReplacementPart, RowCacheConfig, VerificationStep};
 use strongroom_metadata::tables::{BLOBS, KEKS, TableKey};
 use strongroom_metadata::{OpenOutcome, ServerConfig, Store, StoreError};
-use types::wire::admin::AuditFinding;
-use types::wire::row_cache::RowEngine::{self, Lsm, Sled};
-use types::wire::{MetadataService, UpkeepService};
 use types::{ByteCount, ChunkId};
 
 /// With so little memory, even a few rows are not verified at a start.
@@ -128,7 +128,7 @@ async fn nothing_is_removed_by_unverified_rows() {
     gateway.write("object", 1, &[]).await;
     let bucket = gateway.bucket.id;
     gateway.delete(bucket, "object").await;
-    let delete = types::wire::metadata::DeleteBucket {
+    let delete = messages::metadata::DeleteBucket {
         request: gateway.request(),
         bucket,
     };

@@ -4,6 +4,12 @@ use crate::fixture::{
     Machine, MemoryLog, Outage, OverMemoryLog, bucket_name, chunk_bytes, key, profile,
 };
 use bytes::Bytes;
+use messages::MetadataService;
+use messages::metadata::{
+    Bucket, CommitObject, CreateBucket, DeleteBucket, DeleteObject, IssuedBlob, ListEntry,
+    ListObjects, LocatedObject, Lookup, LookupRange, MAX_LOOKUPS, MetadataError, Tags,
+    WriteCondition, WriteLease, WrittenLocation, WrittenRun,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_metadata::apply::MAX_RUNS;
@@ -17,12 +23,6 @@ use types::manifest::BlobLocation;
 use types::placement::{Disk, Epoch, GroupTable, Slot};
 use types::profile::DiskClass;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    Bucket, CommitObject, CreateBucket, DeleteBucket, DeleteObject, IssuedBlob, ListEntry,
-    ListObjects, LocatedObject, Lookup, LookupRange, MAX_LOOKUPS, MetadataError, Tags,
-    WriteCondition, WriteLease, WrittenLocation, WrittenRun,
-};
 
 pub(crate) struct Gateway {
     pub(crate) server: Arc<MetadataServer>,

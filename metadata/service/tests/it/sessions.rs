@@ -2,6 +2,15 @@
 
 use crate::certificates::come_and_go;
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, profile};
+use messages::accounts::{
+    AccessKeySecret, AccessKeyState, AccountService, NewAccessKey, PolicyDocument,
+};
+use messages::admin::ServerRole;
+use messages::metadata::MetadataError;
+use messages::policies::{PolicyChange, PolicyHolder, PolicyRefusal};
+use messages::roles::{
+    AssumedRole, FoundSession, IssuedSession, NewSession, Role, SessionCredential, SessionOrigin,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_metadata::command::{ClusterCommand, RaiseLevel};
@@ -10,15 +19,6 @@ use strongroom_metadata::tables::{CLOCK, INCARNATION, RING_KEY, RingRow, TOKEN_K
 use strongroom_metadata::{Command, Keyring, MetadataServer, ServerConfig};
 use types::Label;
 use types::id::TenantId;
-use types::wire::accounts::{
-    AccessKeySecret, AccessKeyState, AccountService, NewAccessKey, PolicyDocument,
-};
-use types::wire::admin::ServerRole;
-use types::wire::metadata::MetadataError;
-use types::wire::policies::{PolicyChange, PolicyHolder, PolicyRefusal};
-use types::wire::roles::{
-    AssumedRole, FoundSession, IssuedSession, NewSession, Role, SessionCredential, SessionOrigin,
-};
 
 type Service = Arc<MetadataServer>;
 

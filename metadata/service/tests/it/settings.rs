@@ -1,11 +1,11 @@
 //! Settings of buckets.
 
 use crate::service::Gateway;
-use strongroom_metadata::tables::BUCKET_SETTINGS;
-use types::wire::MetadataService;
-use types::wire::metadata::{
+use messages::MetadataService;
+use messages::metadata::{
     BucketSetting, DeleteBucket, MAX_SETTING_BYTES, MetadataError, SetBucketSetting,
 };
+use strongroom_metadata::tables::BUCKET_SETTINGS;
 
 impl Gateway {
     pub(crate) async fn set_setting(

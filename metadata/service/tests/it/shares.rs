@@ -3,17 +3,17 @@
 use crate::fixture::{Machine, World};
 use crate::rotation::{SHORT, gateway};
 use bytes::Bytes;
-use strongroom_metadata::command::{ClusterCommand, PolicyCommand, RoleCommand};
-use strongroom_metadata::tables::SHARE_RULES;
-use strongroom_metadata::{Refusal, Reply};
-use types::wire::metadata::MetadataError;
-use types::wire::policies::PolicyRefusal;
-use types::wire::shares::{
+use messages::metadata::MetadataError;
+use messages::policies::PolicyRefusal;
+use messages::shares::{
     MAX_PERSON_NAME, MAX_REPORTED_PEOPLE, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, Measures,
     PersonReport, ReportedRow, ShareChange, ShareHolder, ShareRule, TrafficCounts, UserReport,
 };
-use types::wire::usage::LimitChange::{self, AtMost, Keep, Unlimited};
-use types::wire::{AccountService, UsageService};
+use messages::usage::LimitChange::{self, AtMost, Keep, Unlimited};
+use messages::{AccountService, UsageService};
+use strongroom_metadata::command::{ClusterCommand, PolicyCommand, RoleCommand};
+use strongroom_metadata::tables::SHARE_RULES;
+use strongroom_metadata::{Refusal, Reply};
 use types::{NodeId, TenantId};
 
 const TENANT: TenantId = TenantId::new(77);

@@ -2,12 +2,12 @@
 
 use crate::fixture::World;
 use crate::uploads::{check, next_sweep, rows, trial};
+use messages::metadata::{DeleteBucket, MetadataError};
 use proptest::prelude::*;
 use strongroom_metadata::command::{Command, NamespaceCommand};
 use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply};
 use types::id::VersionId;
-use types::wire::metadata::{DeleteBucket, MetadataError};
 
 /// Everything that nobody can see is removed: parts that were not chosen, aborted uploads, old uploads, and uploads
 /// into a deleted bucket. Visible data stays.

@@ -2,12 +2,10 @@
 
 use crate::fixture::key;
 use crate::service::Gateway;
+use messages::MetadataService;
+use messages::metadata::{DeleteBucket, LookupRange, MetadataError, SetBucketTags, SetTags, Tags};
 use strongroom_metadata::tables::{BUCKET_TAGS, HEADS, TAGS};
 use strongroom_metadata::{MAX_BUCKET_TAG_BYTES, MAX_TAGS};
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    DeleteBucket, LookupRange, MetadataError, SetBucketTags, SetTags, Tags,
-};
 
 fn tags(pairs: &[(&str, &str)]) -> Tags {
     let pairs = pairs

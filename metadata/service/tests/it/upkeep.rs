@@ -2,6 +2,12 @@
 
 use crate::fixture::{Machine, OverMemoryLog, key, profile};
 use crate::service::Gateway;
+use messages::metadata::{Lookup, LookupRange, MetadataError, WrittenLocation};
+use messages::upkeep::{
+    ChunkRange, ClusterHealth, CompletedRepair, DeleteTask, MAX_COVERED_RUNS, MAX_TASKS,
+    RepairTask, RunSlot,
+};
+use messages::{MetadataService, UpkeepService};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use strongroom_metadata::ServerConfig;
@@ -11,12 +17,6 @@ use strongroom_metadata::tables::*;
 use types::id::{ChunkId, DiskId, GroupId, VersionId};
 use types::placement::{Epoch, Group, GroupTable, Slot};
 use types::shard::ShardKey;
-use types::wire::metadata::{Lookup, LookupRange, MetadataError, WrittenLocation};
-use types::wire::upkeep::{
-    ChunkRange, ClusterHealth, CompletedRepair, DeleteTask, MAX_COVERED_RUNS, MAX_TASKS,
-    RepairTask, RunSlot,
-};
-use types::wire::{MetadataService, UpkeepService};
 
 pub(crate) const DELAY: Duration = Duration::from_secs(20);
 

@@ -2,6 +2,7 @@
 
 use crate::fixture::{World, key, profile, run_of};
 use bytes::Bytes;
+use messages::metadata::{AbortUpload, Lookup, LookupRange, MetadataError, WallTime, WrittenRun};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_metadata::apply::PARTS_PER_SWEEP;
 use strongroom_metadata::command::{
@@ -16,9 +17,6 @@ use types::codec::encode;
 use types::id::{BlobId, BucketId, VersionId};
 use types::placement::{Epoch, Slot};
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
-    AbortUpload, Lookup, LookupRange, MetadataError, WallTime, WrittenRun,
-};
 
 /// Pieces in a manifest row.
 const ROW: usize = 255;

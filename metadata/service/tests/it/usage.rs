@@ -3,6 +3,8 @@
 use crate::fixture::{Machine, World, key};
 use crate::references::{self, Trial};
 use crate::uploads::{check, rows, trial};
+use messages::metadata::{DeleteBucket, WallTime};
+use messages::usage::{ExceededQuota, LimitChange, Quota, QuotaChange, QuotaHolder, Usage};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_metadata::apply::{MAX_ROWS_PER_COUNT, MIN_ROWS_PER_COUNT};
@@ -12,8 +14,6 @@ use strongroom_metadata::tables::*;
 use strongroom_metadata::{Proposal, Refusal, Reply, Store, StoreError, apply};
 use types::id::{BucketId, TenantId, VersionId};
 use types::size::ByteCount;
-use types::wire::metadata::{DeleteBucket, WallTime};
-use types::wire::usage::{ExceededQuota, LimitChange, Quota, QuotaChange, QuotaHolder, Usage};
 
 /// The tenant that owns everything in a world.
 pub(crate) const TENANT: TenantId = TenantId::new(1);

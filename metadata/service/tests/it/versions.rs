@@ -5,6 +5,13 @@ use crate::listing::Counted;
 use crate::service::Gateway;
 use crate::uploads::check;
 use crate::usage::{check_usage, delete_bucket};
+use messages::MetadataService;
+use messages::metadata::{
+    DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, LookupRange, MetadataError,
+    ObjectVersion, SetObjectAcl, SetTags, SetVersioning, Tags, VersionEntry, VersionPosition,
+    Versioning, WriteCondition,
+};
+use messages::usage::Usage;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use strongroom_metadata::command::{CopiedVersion, DeleteVersion, NamespaceCommand};
@@ -14,13 +21,6 @@ use strongroom_metadata::version_list::list_versions;
 use strongroom_metadata::{Refusal, Reply, ServerConfig};
 use types::acl::{Acl, AclPermission, Grantee};
 use types::id::VersionId;
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, LookupRange, MetadataError,
-    ObjectVersion, SetObjectAcl, SetTags, SetVersioning, Tags, VersionEntry, VersionPosition,
-    Versioning, WriteCondition,
-};
-use types::wire::usage::Usage;
 
 pub(crate) const NAMES: [&str; 3] = ["a", "a\0", "b/c"];
 

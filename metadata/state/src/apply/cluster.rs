@@ -37,13 +37,13 @@ use crate::tables::{
     KekRow, LAYOUTS, LayoutRow, NODES, NodeRow, REPLACEMENTS, TableKey,
 };
 use bytes::Bytes;
+use messages::accounts::{AccessKeyInfo, AccessKeyState};
+use messages::admin::{ServerRole, is_rack_name};
+use messages::metadata::WallTime;
 use std::collections::BTreeSet;
 use types::id::{BucketId, DiskId, NodeId};
 use types::placement::{Disk, Epoch, Group, GroupState};
 use types::profile::Profile;
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState};
-use types::wire::admin::{ServerRole, is_rack_name};
-use types::wire::metadata::WallTime;
 
 /// Most groups that one command creates.
 pub const MAX_GROUPS: usize = 500;

@@ -20,7 +20,7 @@ use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{CLOCK, ClockRow, DOWNTIME, DowntimeRow};
-use types::wire::downtime::{DOWNTIME_RANGE_MS, MAX_REASON};
+use messages::downtime::{DOWNTIME_RANGE_MS, MAX_REASON};
 
 /// Cluster time after which a proposal expires: long enough for the next shift, and short enough that everybody
 /// remembers the reason.

@@ -28,7 +28,6 @@ use crate::store::StoreError;
 use crate::store::txn::Txn;
 
 pub use crate::apply::cluster::approvals::{APPROVAL_MS, MAX_REQUESTS};
-pub use crate::apply::cluster::audit_trails::DAY_MS;
 pub use crate::apply::cluster::certificates::MAX_RENEWED_CERTIFICATES;
 pub(crate) use crate::apply::cluster::certificates::forget_server_certificates;
 pub(crate) use crate::apply::cluster::directories::forget_directory;

@@ -58,9 +58,9 @@ use crate::tables::{
     GroupEpochRow, HEADS, MIRRORS, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NamespaceIdKind,
     OLD_VERSIONS, RESEAL_WALKS, REVISION, TableKey,
 };
+use messages::metadata::{Bucket, BucketLock, Versioning, WallTime};
 use types::id::{BucketId, GroupId};
 use types::placement::{Epoch, Slot};
-use types::wire::metadata::{Bucket, BucketLock, Versioning, WallTime};
 
 pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> ApplyResult {
     let allowed = mirror_writes::check_client_write(txn, command);

@@ -22,10 +22,10 @@ use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BUCKET_NAMES, BUCKETS, BucketRow, DATASETS, EarlierLabel, NAMED_REVISIONS, TableKey,
 };
+use messages::approvals::ApprovalSubject;
+use messages::labels::{MAX_REASON, Relabel};
 use types::BucketName;
 use types::id::BucketId;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::labels::{MAX_REASON, Relabel};
 
 /// Idempotent: a bucket that has the label already keeps it.
 pub(super) fn apply(txn: &mut Txn<'_>, command: &RelabelBucket) -> ApplyResult {

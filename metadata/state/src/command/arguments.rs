@@ -1,9 +1,9 @@
 //! What commands about objects, versions and uploads have in common.
 
 use bytes::Bytes;
+use messages::metadata::WrittenRun;
 use serde::{Deserialize, Serialize};
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::WrittenRun;
 use types::{ObjectKey, Profile};
 
 /// Where a blob's bytes are stored.

@@ -3,22 +3,22 @@
 use super::{DirectoryCommand, HealingCommand, PolicyCommand};
 use crate::tables::{DiskContentRow, LabelWord, SealedAccount};
 use bytes::Bytes;
+use messages::accounts::AccessKeyState;
+use messages::admin::ServerRole;
+use messages::approvals::ApprovalSubject;
+use messages::certificates::{CertificateRole, KeyDigest};
+use messages::destruction::{DestructionTarget, ErasedBy};
+use messages::events::Event;
+use messages::metadata::WallTime;
+use messages::named_keys::{NamedKeyChange, NewNamedKey};
+use messages::recovery::RecoveryPublicKey;
+use messages::shares::{ShareChange, ShareHolder};
+use messages::trail::TrailHead;
 use serde::{Deserialize, Serialize};
 use types::cluster_settings::SettingValue;
 use types::id::{BucketId, DiskId, GroupId, NodeId, TenantId};
 use types::label_catalogue::LabelEntry;
 use types::placement::{Disk, Epoch, Group, Slot};
-use types::wire::accounts::AccessKeyState;
-use types::wire::admin::ServerRole;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::certificates::{CertificateRole, KeyDigest};
-use types::wire::destruction::{DestructionTarget, ErasedBy};
-use types::wire::events::Event;
-use types::wire::metadata::WallTime;
-use types::wire::named_keys::{NamedKeyChange, NewNamedKey};
-use types::wire::recovery::RecoveryPublicKey;
-use types::wire::shares::{ShareChange, ShareHolder};
-use types::wire::trail::TrailHead;
 use types::{Label, Profile, codec};
 
 /// Commands about disks, groups, keys and users.

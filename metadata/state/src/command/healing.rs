@@ -1,9 +1,9 @@
 //! Commands about healing, and about the pace of moves and repairs.
 
 use crate::tables::Interruption;
+use messages::checkup::Part;
+use messages::healing::MaintenanceScope;
 use serde::{Deserialize, Serialize};
-use types::wire::checkup::Part;
-use types::wire::healing::MaintenanceScope;
 use types::{ByteCount, DiskId};
 
 /// Needs level 8. Times are cluster time as the proposer has read it.

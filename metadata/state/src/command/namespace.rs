@@ -8,6 +8,12 @@ use super::{
 use crate::command::arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
 use crate::tables::{LockRow, ResealWalkRow, SealedRow, SealedTags, SweepKind};
 use bytes::Bytes;
+use messages::metadata::{
+    AbortUpload, BucketFence, BucketSetting, CreateBucket, DatasetIdentity, DeleteBucket,
+    DropDataset, NameDataset, SetBucketLock, SetVersioning, WallTime,
+};
+use messages::upkeep::{CompletedRepair, RunSlot};
+use messages::usage::{QuotaChange, QuotaHolder};
 use serde::{Deserialize, Serialize};
 use types::StorageClass;
 use types::id::{
@@ -15,12 +21,6 @@ use types::id::{
 };
 use types::placement::{Epoch, Slot};
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
-    AbortUpload, BucketFence, BucketSetting, CreateBucket, DatasetIdentity, DeleteBucket,
-    DropDataset, NameDataset, SetBucketLock, SetVersioning, WallTime,
-};
-use types::wire::upkeep::{CompletedRepair, RunSlot};
-use types::wire::usage::{QuotaChange, QuotaHolder};
 use types::{ObjectKey, Profile, codec};
 
 /// Commands about sessions, buckets and objects.
@@ -164,7 +164,7 @@ pub enum NamespaceCommand {
     },
     /// Disks have removed shards of condemned runs.
     Deleted {
-        /// The slots, at most [`types::wire::upkeep::MAX_TASKS`].
+        /// The slots, at most [`messages::upkeep::MAX_TASKS`].
         slots: Vec<RunSlot>,
     },
     /// Forgets runs that every disk has removed and no lease covers, and blobs without runs whose wraps have expired,
@@ -175,7 +175,7 @@ pub enum NamespaceCommand {
     },
     /// Records shards of living runs as missing.
     RecordMissing {
-        /// The shards, at most [`types::wire::upkeep::MAX_TASKS`].
+        /// The shards, at most [`messages::upkeep::MAX_TASKS`].
         slots: Vec<RunSlot>,
     },
     /// Records all runs of a group as missing on a slot, as many as one command may. The reply says where to go on.
@@ -187,7 +187,7 @@ pub enum NamespaceCommand {
     },
     /// Missing shards are repaired.
     ClearRepairs {
-        /// The repairs, at most [`types::wire::upkeep::MAX_TASKS`]. Those whose slot was closed or moved since are
+        /// The repairs, at most [`messages::upkeep::MAX_TASKS`]. Those whose slot was closed or moved since are
         /// skipped.
         done: Vec<CompletedRepair>,
     },
@@ -365,7 +365,7 @@ pub struct SetBucketTags {
     pub bucket: BucketId,
     /// The version of its key that seals them.
     pub kek_version: u32,
-    /// `types::wire::metadata::Tags`, sealed for the bucket. `None`: the bucket has no tag set.
+    /// `messages::metadata::Tags`, sealed for the bucket. `None`: the bucket has no tag set.
     pub sealed: Option<Bytes>,
 }
 

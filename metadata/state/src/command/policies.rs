@@ -1,10 +1,10 @@
 //! Commands about groups of users, roles, and policies.
 
 use bytes::Bytes;
+use messages::policies::PolicyHolder;
 use serde::{Deserialize, Serialize};
 use types::codec;
 use types::id::TenantId;
-use types::wire::policies::PolicyHolder;
 
 /// A change of groups, roles or policies. Needs level 7.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! Commands that give stored blobs another profile.
 
+use messages::recoding::{RecodeFailure, RecodeGoal, RecodedBlob};
 use serde::{Deserialize, Serialize};
 use types::id::{BlobId, BucketId};
-use types::wire::recoding::{RecodeFailure, RecodeGoal, RecodedBlob};
 
 /// Needs level 8. No list may be longer than [`crate::apply::recoding::ITEMS_PER_COMMAND`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! The command that gives a bucket another label.
 
+use messages::labels::Relabel;
 use serde::{Deserialize, Serialize};
-use types::wire::labels::Relabel;
 
 /// Gives a bucket another label, together with a new key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

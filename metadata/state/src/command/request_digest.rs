@@ -7,14 +7,14 @@ use crate::command::{
     Commit, CommitPart, CompleteUpload, CopiedVersion, CopyPart, CreateUpload, Delete,
     DeleteVersion, SetObjectLock,
 };
+use messages::metadata::{
+    AbortUpload, BucketSetting, CreateBucket, DeleteBucket, DropDataset, NameDataset,
+    SetBucketLock, SetVersioning,
+};
 use types::codec;
 use types::id::{BucketId, VersionId};
 use types::label::LengthPrefixedHasher;
 use types::name::ObjectKey;
-use types::wire::metadata::{
-    AbortUpload, BucketSetting, CreateBucket, DeleteBucket, DropDataset, NameDataset,
-    SetBucketLock, SetVersioning,
-};
 
 pub use crate::tables::RequestDigest;
 

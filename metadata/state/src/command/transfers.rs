@@ -4,15 +4,15 @@
 use super::{Commit, SealedTags};
 use crate::tables::{HashedObject, LockRow, SealedRow};
 use bytes::Bytes;
+use messages::metadata::{
+    DatasetIdentity, ExportRecord, LeftOutObject, MirrorStage, SenderState, ShardVerdict, WallTime,
+};
+use messages::sites::{ExportScope, Site};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use types::id::{BucketId, TransferId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteCount;
-use types::wire::metadata::{
-    DatasetIdentity, ExportRecord, LeftOutObject, MirrorStage, SenderState, ShardVerdict, WallTime,
-};
-use types::wire::sites::{ExportScope, Site};
 use types::{ClusterId, Label};
 
 /// These change rows of both halves, since nothing may leave or arrive that operators have not allowed.
@@ -149,7 +149,7 @@ pub struct NewExport {
 pub struct IncomingTransfer {
     pub bucket: BucketId,
     pub from: ClusterId,
-    /// As in [`types::wire::metadata::TransferContents`], like the next six.
+    /// As in [`messages::metadata::TransferContents`], like the next six.
     pub record: ExportRecord,
     pub prefix: Option<ObjectKey>,
     pub base: Option<DatasetIdentity>,

@@ -1,11 +1,11 @@
 //! Deletes and locks in buckets that keep versions.
 
 use super::ExpectedVersion;
+use messages::metadata::{LockChange, ObjectVersion};
 use serde::{Deserialize, Serialize};
 use types::codec;
 use types::id::{BucketId, RequestId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{LockChange, ObjectVersion};
 
 /// Deletes a version, or hides the object behind a delete marker. Deleting a version that does not exist succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,10 +7,10 @@ use crate::queries::manifest::{FoundManifestRow, Manifest, ManifestError};
 use crate::store::txn::Rows;
 use crate::tables::{HeadRow, PartRow, PieceRow};
 use bytes::Bytes;
+use messages::metadata::WallTime;
 use std::ops::Range;
 use types::id::BlobId;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::WallTime;
 
 /// A piece of a blob in a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use crate::queries::datasets::shown_bucket;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{BUCKET_NAMES, TableKey};
+use messages::metadata::{Bucket, BucketFence};
 use types::id::BucketId;
-use types::wire::metadata::{Bucket, BucketFence};
 
 /// The buckets whose name rows begin with `prefix`, in order of name.
 ///

@@ -3,7 +3,7 @@
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{CERTIFICATES, CertificateRow, TableKey};
-use types::wire::certificates::{CertificateRole as Role, KeyDigest};
+use messages::certificates::{CertificateRole as Role, KeyDigest};
 
 /// A role, and the number of a server or a person in it.
 pub type CertificateHolder = (Role, u64);

@@ -8,9 +8,9 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::TableKey;
 use crate::tables::{ARRIVAL, CHANGES, ChangeRow, DEPARTURE, DatasetRow, KEPT_HEADS, KeptHeadRow};
+use messages::metadata::{ChangePosition, ListChanges};
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::{ChangePosition, ListChanges};
 
 /// The most rows of the index that a page reads.
 const MAX_READ: usize = 4000;

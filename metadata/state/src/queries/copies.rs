@@ -14,12 +14,12 @@ use crate::tables::{
     BUCKETS, COPIES, CopyKey, CopyRow, DATASETS, HashedObject, TableKey, VERSION_IDS, prefix_end,
 };
 use bytes::Bytes;
+use messages::copies::{CopiedObject, CopyHolder};
+use messages::destruction::DestructionTarget;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::id::{BucketId, VersionId};
 use types::name::{BucketName, ObjectKey};
-use types::wire::copies::{CopiedObject, CopyHolder};
-use types::wire::destruction::DestructionTarget;
 
 /// Most records or objects that one step reads. No log entry is applied meanwhile.
 const MAX_READ: usize = 500;

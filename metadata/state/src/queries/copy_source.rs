@@ -10,10 +10,10 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{BUCKETS, BucketRow, HeadRow, PARTS, PartRow};
 use bytes::Bytes;
+use messages::metadata::MetadataError;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
-use types::wire::metadata::MetadataError;
 use types::{BucketId, StorageClass};
 
 /// A range of a version of an object.

@@ -10,10 +10,10 @@ use crate::tables::{
     BUCKETS, BucketRow, DATASETS, DatasetRow, Descending, HEADS, HeadRow, KEPT_BY, KEPT_HEADS,
     KeptHeadRow, MIRRORS, NAMED_REVISIONS, TableKey, prefix_end,
 };
+use messages::metadata::{Bucket, DatasetObjects, ListObjects};
 use std::ops::Range;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{Bucket, DatasetObjects, ListObjects};
 
 /// Most rows of a page that do not belong to the version. After them the page ends early.
 const MAX_HIDDEN_ROWS: usize = 20_000;

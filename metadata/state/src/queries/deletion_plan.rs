@@ -12,10 +12,10 @@ use crate::tables::{
     BLOBS, BUCKETS, CLOCK, DATASETS, DROPPED_DATASETS, HashedObject, HeadRow, KEPT_BY, KEPT_HEADS,
     KeptVersion, NAMED_REVISIONS, PARTS, TableKey, prefix_end,
 };
+use messages::destruction::{DeletionPlan, DestructionTarget, PlanPosition};
+use messages::metadata::{LegalHold, MetadataError};
 use types::id::{BlobId, BucketId};
 use types::name::ObjectKey;
-use types::wire::destruction::{DeletionPlan, DestructionTarget, PlanPosition};
-use types::wire::metadata::{LegalHold, MetadataError};
 
 /// Most versions that a page reads. No log entry is applied meanwhile.
 const MAX_READ: usize = 1000;

@@ -4,9 +4,9 @@ use crate::queries::recoding::{recodable_bucket, still_wanted};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{BLOBS, BlobRowLocation, RECODE_QUEUE, RECODINGS, STAGED_BLOBS, STAGINGS};
+use messages::metadata::{DatasetStaging, StagingState};
 use types::id::{BlobId, BucketId};
 use types::profile::DiskClass;
-use types::wire::metadata::{DatasetStaging, StagingState};
 
 /// The class of disks on which a blob ends up, once it has moved and no data set version keeps it on flash. `None`: it is
 /// on no disks.

@@ -28,11 +28,11 @@ use crate::tables::{
 };
 use ages::Ages;
 use bytes::Bytes;
+use messages::metadata::{Tags, WallTime};
 use types::Profile;
 use types::id::{BucketId, VersionId};
 use types::lifecycle::{DAY_MS, Expiration, LifecycleRule, LifecycleRules, due_ms};
 use types::name::ObjectKey;
-use types::wire::metadata::{Tags, WallTime};
 
 /// Most versions that one command removes.
 pub const MAX_EXPIRED: usize = 100;

@@ -5,8 +5,8 @@
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{DIRECTORIES, MappingDigest, SIGN_OUTS};
+use messages::metadata::WallTime;
 use serde::{Deserialize, Serialize};
-use types::wire::metadata::WallTime;
 
 /// One sign-in of a person. It is sealed in tokens and tickets, so fields are only added.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

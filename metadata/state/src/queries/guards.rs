@@ -16,9 +16,9 @@ use crate::tables::{
     GuardsRow, HeadRow, KEPT_HEADS, KeptHeadRow, KeptVersion, LAST_GUARDS, TAGS, TableKey,
     VERSION_IDS,
 };
+use messages::metadata::{MetadataError, ObjectVersion};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{MetadataError, ObjectVersion};
 
 /// The guards of an object version, with what they are sealed for.
 #[derive(Debug)]

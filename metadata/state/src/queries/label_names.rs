@@ -14,11 +14,11 @@ use crate::tables::{
     ACCESS_KEYS, APPROVALS, AccessKeyRow, BUCKETS, DIRECTORIES, LABEL_NAMES, LabelWord, NAMED_KEYS,
     NODES, NamedKeyRow, TOKENS,
 };
+use messages::approvals::ApprovalSubject;
+use messages::labels::GuardedChange;
 use std::collections::{BTreeMap, BTreeSet};
 use types::Label;
 use types::label_catalogue::{LabelEntry, LabelKind};
-use types::wire::approvals::ApprovalSubject;
-use types::wire::labels::GuardedChange;
 
 /// The effect of new names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

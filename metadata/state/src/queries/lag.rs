@@ -6,8 +6,8 @@ use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{ARRIVAL, BUCKET_USAGE, BUCKETS, CONTACTS, EXPORT_APPROVALS};
-use types::wire::metadata::ReplicationLag;
-use types::wire::sites::ExportApproval;
+use messages::metadata::ReplicationLag;
+use messages::sites::ExportApproval;
 
 /// The lags of the buckets whose keys begin with `prefix`. A lag is 0 only if the site lacks nothing.
 ///

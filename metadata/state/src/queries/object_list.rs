@@ -4,8 +4,8 @@ use crate::queries::listing::{ListingScope, RowPage};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{HEADS, HeadRow};
+use messages::metadata::ListObjects;
 use types::name::ObjectKey;
-use types::wire::metadata::ListObjects;
 
 /// Most entries of a page.
 pub const MAX_ENTRIES: u32 = 1000;

@@ -14,15 +14,15 @@ use crate::tables::{
     KeptVersion, LabelDigests, LockRow, ManifestEntry, PARTS, PAST_VERSIONS, PartRow, VERSION_IDS,
     VersionRow,
 };
+use messages::metadata::{
+    Lookup, LookupRange, MAX_EXTENTS, MetadataError, ObjectVersion, Versioning,
+};
 use std::ops::Range;
 use types::block::SEGMENT_BYTES;
 use types::id::{BucketId, VersionId};
 use types::manifest::{BlobLocation, ChunkRun};
 use types::profile::Profile;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{
-    Lookup, LookupRange, MAX_EXTENTS, MetadataError, ObjectVersion, Versioning,
-};
 
 /// The result of a lookup. Keys are still wrapped, and attributes sealed.
 #[derive(Debug)]

@@ -10,14 +10,14 @@ use crate::tables::{
     AUTOMATIC, DATASETS, DatasetRow, EXPORT_APPROVALS, HEADS, INHERITED, KEPT_BY, KEPT_HEADS,
     MIRRORS, PAST_STATES, PAST_STATES_ENDED, PastStateRow, Table, TableKey,
 };
+use messages::destruction::DestructionTarget;
+use messages::metadata::DatasetObjects;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::ops::Range;
 use types::id::BucketId;
 use types::name::ObjectKey;
 use types::size::ByteCount;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::DatasetObjects;
 
 /// The most states that keep their name. The other half of a bucket's versions is its owner's.
 pub const MAX_NAMED_STATES: usize = 500;

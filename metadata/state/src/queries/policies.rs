@@ -6,10 +6,10 @@ use crate::tables::{
     ATTACHED_POLICIES, GROUP_MEMBERS, POLICIES, PolicyRow, ROLES, TableKey, USER_GROUPS, USERS,
 };
 use bytes::Bytes;
+use messages::policies::{PolicyHolder, UserGroup};
 use std::collections::BTreeMap;
 use types::id::TenantId;
 use types::label::LengthPrefixedHasher;
-use types::wire::policies::{PolicyHolder, UserGroup};
 
 /// A policy with what its document is sealed for.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,10 +9,10 @@ use crate::tables::{
     RING_KEY, ROLES, RingRow, SealedAccount, SiteSecret, TableKey, TokenKeyRow, TrailAnchorRow,
     USERS,
 };
+use messages::recovery::KeptKeys;
 use seal::{access_key, wrap};
 use types::Label;
 use types::id::BucketId;
-use types::wire::recovery::KeptKeys;
 
 /// The destruction that is not done yet. There is one at a time.
 ///

@@ -20,11 +20,11 @@ use crate::store::txn::Rows;
 use crate::tables::{
     DELETION_QUEUES, GROUP_RUNS, GroupRunRow, QUEUED_RUNS, QueuedRunRow, SHARD_DELETIONS, TableKey,
 };
+use messages::upkeep::{MAX_TASKS, RunSlot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use types::id::{ChunkId, GroupId};
 use types::placement::Slot;
-use types::wire::upkeep::{MAX_TASKS, RunSlot};
 
 /// Most unreported runs that one command passes: a whole page of tasks. Later reports do not count, so their tasks are
 /// handed out again.

@@ -18,11 +18,11 @@ use crate::tables::{
     KeptVersion, LAST_GUARDS, MANIFESTS, OldVersionRow, PARTS, ReadKey, SealedRow, TAGS, TableKey,
     UPLOADS, UploadRow, decode_upload_key, prefix_end,
 };
+use messages::metadata::StoredSetting;
 use serde::{Deserialize, Serialize};
 use types::codec;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::StoredSetting;
 
 /// Most stale rows in a page.
 const MAX_STALE_ROWS: usize = 200;

@@ -10,10 +10,10 @@ use crate::tables::{
     BUCKET_USAGE, BUCKETS, BucketRow, DATASETS, DROPPED_DATASETS, DatasetRow, EXPORT_APPROVALS,
     EXPORTS, ExportRow, MIRRORS, MirrorRow, NAMED_REVISIONS, RECEIVED, SITES,
 };
+use messages::metadata::{AUTOMATIC_VERSIONS, Bucket, MirrorStage, Protection};
+use messages::sites::{ExportApproval, Site};
 use std::collections::BTreeMap;
 use types::id::BucketId;
-use types::wire::metadata::{AUTOMATIC_VERSIONS, Bucket, MirrorStage, Protection};
-use types::wire::sites::{ExportApproval, Site};
 use types::{ClusterId, Label};
 
 /// Numbers after a restore begin at a multiple of this, so the receiver takes none for a repeated one.

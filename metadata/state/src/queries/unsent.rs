@@ -5,9 +5,9 @@ use super::datasets::find_kept_or_head;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{DatasetRow, ExportRow, KeptHeadRow, TableKey, UNSENT, UnsentAt, UnsentRow};
+use messages::metadata::{ChangePosition, LeftOutReason, ReplicationLag};
 use types::ClusterId;
 use types::id::BucketId;
-use types::wire::metadata::{ChangePosition, LeftOutReason, ReplicationLag};
 
 /// Most objects that one command notes.
 pub const MAX_NOTED: usize = 100;

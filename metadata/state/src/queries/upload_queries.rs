@@ -9,10 +9,10 @@ use crate::tables::{
     FENCED_UPLOADS, HeadRow, KEY_END, PARTS, PartRow, TableKey, UPLOADS, UploadKey, UploadRow,
     VERSION_IDS,
 };
+use messages::metadata::{ListParts, ListUploads};
 use sha2::{Digest, Sha256};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{ListParts, ListUploads};
 
 /// The highest part number.
 pub const MAX_PART_NUMBER: u32 = 10_000;

@@ -5,9 +5,9 @@ use crate::queries::versions::{FoundVersion, VersionCursor, walk};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{HEADS, NULL_VERSIONS, VERSION_IDS};
+use messages::metadata::{ListVersions, ObjectVersion};
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::{ListVersions, ObjectVersion};
 
 /// Reads one page: by key, and the newest version of a key first.
 ///

@@ -15,10 +15,10 @@ use crate::tables::{
     BUCKETS, BucketRow, Descending, HEADS, HeadRow, KeptVersion, NULL_VERSIONS, OLD_VERSIONS,
     OldVersionRow, TableKey, VERSION_IDS, VersionRow, prefix_end,
 };
+use messages::metadata::{MetadataError, ObjectVersion, Versioning};
 use serde::{Deserialize, Serialize};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{MetadataError, ObjectVersion, Versioning};
 
 /// A version that was found.
 #[derive(Clone, Debug, PartialEq, Eq)]

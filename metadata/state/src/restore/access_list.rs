@@ -23,14 +23,14 @@ use crate::tables::{
     ACCESS_KEYS, AccessKeyRow, INCARNATION, NODES, NodeRow, POLICIES, REVISION, ROLES,
     TWO_OPERATORS, USERS,
 };
+use messages::accounts::AccessKeyState;
+use messages::metadata::WallTime;
 use seal::access_list::{AccessListError, open_access_list};
 use seal::{Provider, RingKey};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::codec;
 use types::id::{NodeId, TenantId};
-use types::wire::accounts::AccessKeyState;
-use types::wire::metadata::WallTime;
 
 /// The age of rows: incarnation, cluster time, revision. Later rows have the greater value.
 pub(super) type Moment = (u8, u64, u64);

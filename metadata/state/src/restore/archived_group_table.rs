@@ -13,13 +13,13 @@ use crate::tables::{
     LayoutRow, NODES, NodeRow, REPLACEMENTS,
 };
 use bytes::Bytes;
+use messages::admin::ServerRole;
+use messages::metadata::WallTime;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::ClusterId;
 use types::id::{DiskId, NodeId};
 use types::placement::{Group, GroupTable};
-use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
 
 const MAGIC: &[u8; 8] = b"STRTABLE";
 

@@ -19,8 +19,8 @@ use crate::tables::{
     BUCKET_CHANGES, BUCKET_SETTINGS, BUCKETS, BucketRow, KEKS, LIFECYCLES, NAMED_REVISIONS,
     REVISION, TableKey,
 };
+use messages::metadata::{BucketSetting, StoredSetting};
 use std::collections::BTreeSet;
-use types::wire::metadata::{BucketSetting, StoredSetting};
 
 /// The part of a list that is about buckets.
 #[derive(Clone, Copy)]

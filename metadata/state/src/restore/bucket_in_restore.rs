@@ -3,7 +3,7 @@
 use crate::restore::bucket_report::RestoredBucket;
 use crate::store::txn::Txn;
 use crate::tables::{BUCKET_SETTINGS, BucketRow};
-use types::wire::metadata::{Bucket, BucketSetting};
+use messages::metadata::{Bucket, BucketSetting};
 
 /// A bucket of the backup while it is changed.
 pub(super) struct BucketInRestore {

@@ -13,8 +13,8 @@ use crate::tables::{
     BUCKET_NAMES, BucketRow, DATASETS, DatasetRow, EarlierLabel, KEKS, KekRow, NAMED_REVISIONS,
     TableKey,
 };
+use messages::metadata::BucketSetting;
 use types::id::BucketId;
-use types::wire::metadata::BucketSetting;
 use types::{BucketName, Label};
 
 /// What the lists say about one bucket.

@@ -1,8 +1,8 @@
 //! The cryptography that a restore needs to change buckets.
 
 use bytes::Bytes;
+use messages::metadata::BucketSetting;
 use types::id::BucketId;
-use types::wire::metadata::BucketSetting;
 
 /// Makes and uses keys of buckets. It holds the ring keys, and draws the randomness that this crate does not.
 pub trait BucketSealer {

@@ -6,14 +6,14 @@ use crate::tables::{
     CERTIFICATE_TRUST, CERTIFICATES, CLUSTER_SETTINGS, CertificateRow, NAMED_KEYS, NamedKeyRow,
     RECOVERY, ROLES, RoleRow, TrustRow,
 };
+use messages::certificates::{CertificateRole, KeyDigest};
+use messages::metadata::WallTime;
+use messages::named_keys::NamedKeyState;
+use messages::recovery::{RecoveryKeyId, RecoveryPublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use types::cluster_settings::{Setting, SettingValues};
 use types::codec::is_default;
-use types::wire::certificates::{CertificateRole, KeyDigest};
-use types::wire::metadata::WallTime;
-use types::wire::named_keys::NamedKeyState;
-use types::wire::recovery::{RecoveryKeyId, RecoveryPublicKey};
 
 type CertificateKey = ((CertificateRole, u64), KeyDigest);
 

@@ -15,14 +15,14 @@ use crate::tables::{
     NAMED_REVISIONS,
 };
 use bytes::Bytes;
+use messages::accounts::PolicyDocument;
+use messages::metadata::{BucketLock, BucketSetting, StoredSetting};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use types::Label;
 use types::codec::is_default;
 use types::id::BucketId;
-use types::wire::accounts::PolicyDocument;
-use types::wire::metadata::{BucketLock, BucketSetting, StoredSetting};
 
 /// Most bytes of documents in a list.
 pub const MAX_DOCUMENT_BYTES: usize = 4 << 20;

@@ -7,9 +7,9 @@ use crate::feature_level;
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{DIRECTORIES, DirectoryRow, LAST_SIGN_OUTS, MappingDigest};
+use messages::metadata::WallTime;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use types::wire::metadata::WallTime;
 
 /// The directories at one moment, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

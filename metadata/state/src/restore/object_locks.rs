@@ -10,9 +10,9 @@ use crate::tables::{
     BUCKET_USAGE, Descending, KeptVersion, LOCK_CHANGES, LockChangeRow, LockRow, TableKey,
     prefix_end,
 };
+use messages::metadata::{BucketLock, LegalHold, RetentionMode, Versioning};
 use std::collections::BTreeMap;
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::{BucketLock, LegalHold, RetentionMode, Versioning};
 
 /// Gives a bucket the object lock that it had last.
 pub(super) fn restore_bucket_lock(

@@ -15,13 +15,13 @@ use crate::tables::{
     ACCESS_KEYS, AccessKeyRow, BUCKETS, CLUSTER_SETTINGS, NODES, NodeRow, ROLES, RoleRow,
     TWO_OPERATORS, USER_KEYS, USERS, UserRow,
 };
+use messages::accounts::{AccessKeyInfo, AccessKeyState};
+use messages::admin::ServerRole;
+use messages::metadata::WallTime;
+use messages::policies::PolicyHolder;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState};
-use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
-use types::wire::policies::PolicyHolder;
 
 /// Storage servers get a new list at least this often, even if nothing has changed. A list that is older than the
 /// backup by much more says nothing about the time after the backup.

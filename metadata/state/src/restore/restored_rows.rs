@@ -40,11 +40,11 @@ use crate::tables::{
     NAMESPACE_INCARNATION, NAMESPACE_LEVEL, NODES, NamespaceIdKind, NodeRow, READMISSION, RECOVERY,
     REPLIES, RESEAL_WALKS, REVISION, SESSION_EXPIRY, SESSIONS, SITES, TOKENS, TrustRow,
 };
+use messages::admin::ServerRole;
+use messages::metadata::WallTime;
+use messages::recovery::RecoveryPublicKey;
 use types::id::{self, NodeId};
 use types::placement::Epoch;
-use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
-use types::wire::recovery::RecoveryPublicKey;
 
 /// The highest incarnation. The first is 0.
 const MAX_INCARNATION: u8 = u8::MAX;

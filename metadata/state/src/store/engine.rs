@@ -6,10 +6,10 @@
 use super::error::StoreError;
 use super::row_cache::RowCacheConfig;
 use crate::store::txn::RowIter;
+use messages::row_cache::RowEngine;
 use std::ops::Bound;
 use std::path::Path;
 use std::time::Duration;
-use types::wire::row_cache::RowEngine;
 
 /// The running engine of a store.
 pub trait Engine: Send + Sync {

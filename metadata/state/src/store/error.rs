@@ -1,9 +1,9 @@
 //! Why a server cannot use its copy of the rows.
 
+use messages::row_cache::RowEngine;
 use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use types::wire::row_cache::RowEngine;
 
 /// The system, or this process, has too many open files.
 const ENFILE: i32 = 23;

@@ -10,10 +10,10 @@
 //! generations, or the LSM tree, finds no rows, and rebuilds them.
 
 use super::error::{StoreError, at, leaves_files_intact};
+use messages::row_cache::RowEngine;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use types::wire::row_cache::RowEngine;
 
 const CURRENT: &str = "current";
 const PREFIX: &str = "generation-";

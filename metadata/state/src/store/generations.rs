@@ -15,11 +15,11 @@ use super::lsm::LsmTree;
 use super::row_cache::RowCacheConfig;
 use super::sled_engine::SledTree;
 use crate::store::txn::{Row, RowIter};
+use messages::row_cache::RowEngine;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
-use types::wire::row_cache::RowEngine;
 
 /// One set of an engine's files. The methods are those of [`Engine`].
 pub(super) trait Tree: Send + Sync {

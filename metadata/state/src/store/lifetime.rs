@@ -19,6 +19,7 @@ use super::row_walks::RowWalks;
 use super::shutdown_state::ShutdownState;
 use super::verification_file::SavedVerification;
 use super::{Store, StoreHead};
+use messages::row_cache::{RowCacheState, RowEngine};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -26,7 +27,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use types::ByteCount;
-use types::wire::row_cache::{RowCacheState, RowEngine};
 
 /// Up to this size on disk every start recomputes the digest, which takes a few seconds at most.
 const ALWAYS_VERIFIED_BYTES: u64 = 1 << 30;

@@ -4,12 +4,12 @@ use super::engine::{Engine, StartEngine, WriteBatch};
 use super::error::StoreError;
 use super::row_cache::RowCacheConfig;
 use crate::store::txn::RowIter;
+use messages::row_cache::RowEngine;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::Path;
 use std::time::Duration;
-use types::wire::row_cache::RowEngine;
 
 /// Starts the engine. The folder stays empty.
 #[derive(Clone, Copy, Debug, Default)]

@@ -8,11 +8,11 @@ use super::engine::{Engine, StartEngine};
 use super::error::StoreError;
 use super::generations::Generations;
 use super::write_buffer::{MAX_DELAY, WriteBuffer};
+use messages::row_cache::RowEngine;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use types::ByteCount;
 use types::size::MIB;
-use types::wire::row_cache::RowEngine;
 
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// With more, the rows would have outgrown sled.

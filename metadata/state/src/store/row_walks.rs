@@ -1,10 +1,10 @@
 //! How far the walks over all rows have come, for operators.
 
 use super::{SLICE_BYTES, Store, StoreError};
+use messages::usage::WalkProgress;
 use parking_lot::MutexGuard;
 use std::time::{Duration, Instant};
 use types::ByteCount;
-use types::wire::usage::WalkProgress;
 
 /// Lets a batch in that waits for a slice.
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);

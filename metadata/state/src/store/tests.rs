@@ -1,11 +1,11 @@
 //! Stores that are in use, and rows that change while they are verified.
 
 use super::*;
+use messages::row_cache::RowEngine;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 use types::ByteCount;
-use types::wire::row_cache::RowEngine;
 
 /// Seeded numbers (SplitMix64).
 pub(super) struct Dice(pub(super) u64);

@@ -2,19 +2,19 @@
 
 use super::{ReadKey, TableKey};
 use bytes::Bytes;
+use messages::accounts::{AccessKeyInfo, User};
+use messages::admin::ServerRole;
+use messages::approvals::ApprovalSubject;
+use messages::certificates::{CertificateRole, KeyDigest};
+use messages::destruction::{DestructionTarget, ErasedBy};
+use messages::metadata::WallTime;
+use messages::named_keys::NamedKeyInfo;
+use messages::recovery::RecoveryKeyId;
+use messages::trail::TrailHead;
 use serde::{Deserialize, Serialize};
 use types::Label;
 use types::id::{DiskId, NodeId};
 use types::label_catalogue::{LabelEntry, LabelKind};
-use types::wire::accounts::{AccessKeyInfo, User};
-use types::wire::admin::ServerRole;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::certificates::{CertificateRole, KeyDigest};
-use types::wire::destruction::{DestructionTarget, ErasedBy};
-use types::wire::metadata::WallTime;
-use types::wire::named_keys::NamedKeyInfo;
-use types::wire::recovery::RecoveryKeyId;
-use types::wire::trail::TrailHead;
 
 /// A server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

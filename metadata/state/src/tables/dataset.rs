@@ -12,10 +12,10 @@
 
 use super::HeadRow;
 use bytes::Bytes;
+use messages::metadata::{Dataset, DatasetIdentity, DatasetObjects, WallTime};
 use serde::{Deserialize, Serialize};
 use types::id::BucketId;
 use types::name::{BucketName, ObjectKey};
-use types::wire::metadata::{Dataset, DatasetIdentity, DatasetObjects, WallTime};
 
 /// A data set version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,10 @@
 //! Rows of directories. Their settings and rules are sealed, in [`SITE_SECRETS`](super::SITE_SECRETS).
 
+use messages::directories::{Directory, MappingRule};
+use messages::metadata::WallTime;
+use messages::sign_in::DirectoryOffer;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use types::wire::directories::{Directory, MappingRule};
-use types::wire::metadata::WallTime;
-use types::wire::sign_in::DirectoryOffer;
 use types::{Label, codec};
 
 /// A directory. The row's key is its name.

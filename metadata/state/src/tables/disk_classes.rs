@@ -1,9 +1,9 @@
 //! Rows that decide on which class of disks a blob is while wishes differ.
 
+use messages::recoding::RecodeGoal;
 use serde::{Deserialize, Serialize};
 use types::Profile;
 use types::id::{BlobId, BucketId, VersionId};
-use types::wire::recoding::RecodeGoal;
 
 /// A data set version that a steward has brought to flash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,11 +1,11 @@
 //! Rows of the erasure that is under way, and the outcomes of all.
 
 use super::{HashedObject, ReadKey, TableKey};
+use messages::metadata::ErasureObstacle;
+use messages::records::RemainingVersion;
 use serde::{Deserialize, Serialize};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::ErasureObstacle;
-use types::wire::records::RemainingVersion;
 
 /// What an object version in the queue waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

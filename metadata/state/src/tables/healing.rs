@@ -1,10 +1,10 @@
 //! Rows about disks that are away, and about maintenance.
 
 use super::{ReadKey, TableKey};
+use messages::checkup::Part;
+use messages::healing::MaintenanceScope;
 use serde::{Deserialize, Serialize};
 use types::id::{DiskId, NodeId};
-use types::wire::checkup::Part;
-use types::wire::healing::MaintenanceScope;
 
 /// A disk that the leader does not hear from. The row lets a new leader go on counting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

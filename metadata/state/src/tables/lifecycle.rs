@@ -1,9 +1,9 @@
 //! How far the lifecycle rules of a bucket are carried out.
 
+use messages::metadata::WallTime;
 use serde::{Deserialize, Serialize};
 use types::codec;
 use types::name::ObjectKey;
-use types::wire::metadata::WallTime;
 
 /// A bucket with lifecycle rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

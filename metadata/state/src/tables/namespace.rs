@@ -3,6 +3,7 @@
 use super::{LockRow, ManifestHead};
 use crate::reply::Reply;
 use bytes::Bytes;
+use messages::metadata::{Bucket, WallTime};
 use serde::{Deserialize, Serialize};
 use types::Profile;
 use types::StorageClass;
@@ -10,7 +11,6 @@ use types::id::{BlobId, ChunkId, NodeId, VersionId};
 use types::manifest::ChunkRun;
 use types::placement::Epoch;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{Bucket, WallTime};
 
 /// Cluster time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! Locks of versions.
 
+use messages::metadata::{LegalHold, ObjectLock, Retention, RetentionMode, WallTime};
 use serde::{Deserialize, Serialize};
-use types::wire::metadata::{LegalHold, ObjectLock, Retention, RetentionMode, WallTime};
 
 /// The lock of a version, or the one that an upload brings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,10 +2,10 @@
 
 use super::{ReadKey, TableKey};
 use bytes::Bytes;
+use messages::metadata::WallTime;
+use messages::policies::PolicyHolder;
 use serde::{Deserialize, Serialize};
 use types::id::TenantId;
-use types::wire::metadata::WallTime;
-use types::wire::policies::PolicyHolder;
 
 /// A group of users. The row's key is its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

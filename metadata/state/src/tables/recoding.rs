@@ -1,14 +1,14 @@
 //! Rows of recoding: walks, the queue that they fill, and the locations that recoded blobs have left.
 
 use bytes::Bytes;
+use messages::metadata::WallTime;
+use messages::recoding::{BlobTally, RecodeFailure, RecodeGoal};
 use serde::{Deserialize, Serialize};
 use types::codec;
 use types::id::{BlobId, BucketId, ChunkId, VersionId};
 use types::name::ObjectKey;
 use types::profile::Profile;
 use types::size::ByteCount;
-use types::wire::metadata::WallTime;
-use types::wire::recoding::{BlobTally, RecodeFailure, RecodeGoal};
 
 /// The recoding of a bucket or a data set version. The row stays for a week after its walk has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,9 +1,9 @@
 //! The row that says what operators keep for a restore.
 
 use super::RingRow;
+use messages::recovery::{KeptKeys, KeyFilesState, RecoveryKeyId, RecoveryPublicKey};
 use serde::{Deserialize, Serialize};
 use types::codec::is_default;
-use types::wire::recovery::{KeptKeys, KeyFilesState, RecoveryKeyId, RecoveryPublicKey};
 
 /// What operators have confirmed that they keep.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

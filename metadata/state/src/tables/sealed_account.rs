@@ -8,10 +8,10 @@ use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::SITE_SECRETS;
 use bytes::Bytes;
+use messages::policies::PolicyHolder;
 use seal::access_key;
 use serde::{Deserialize, Serialize};
 use types::NodeId;
-use types::wire::policies::PolicyHolder;
 
 /// The sealed values of a row, with the row's key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use super::{
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use bytes::Bytes;
+use messages::metadata::BucketSetting;
 use seal::{manifest, row, wrap};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -15,7 +16,6 @@ use types::codec;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteCount;
-use types::wire::metadata::BucketSetting;
 
 /// Such a row, with its place and everything that its seals are bound to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

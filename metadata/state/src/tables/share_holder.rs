@@ -1,8 +1,8 @@
 //! The key of a rule for fair shares: a byte for the kind, then the name or number.
 
 use super::{ReadKey, TableKey};
+use messages::shares::ShareHolder;
 use types::id::TenantId;
-use types::wire::shares::ShareHolder;
 
 impl TableKey for ShareHolder {
     fn write(&self, out: &mut Vec<u8>) {

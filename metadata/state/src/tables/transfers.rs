@@ -1,14 +1,14 @@
 //! Rows of sites, transfers and mirrors, and of the index of changes.
 
 use bytes::Bytes;
+use messages::metadata::{
+    DatasetIdentity, ExportRecord, LeftOutReason, MirrorStage, Protection, WallTime,
+};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use types::ClusterId;
 use types::id::{BucketId, ErasureRequestId, TransferId};
 use types::name::ObjectKey;
-use types::wire::metadata::{
-    DatasetIdentity, ExportRecord, LeftOutReason, MirrorStage, Protection, WallTime,
-};
 
 /// The kinds of rows in [`super::CHANGES`].
 pub const ARRIVAL: u32 = 0;
@@ -113,7 +113,7 @@ pub struct MirrorRow {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorWorkRow {
-    /// As in [`types::wire::metadata::MirrorWork`]. It is a revision, so earlier writes have lower ones.
+    /// As in [`messages::metadata::MirrorWork`]. It is a revision, so earlier writes have lower ones.
     pub turn: u64,
     pub stage: MirrorStage,
     pub base: Option<BucketId>,

@@ -12,12 +12,12 @@
 
 use super::{LockRow, decode_object_key};
 use bytes::Bytes;
+use messages::metadata::WallTime;
 use serde::{Deserialize, Serialize};
 use types::StorageClass;
 use types::id::{BlobId, BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::WallTime;
 
 /// A multipart upload under way.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,7 +121,7 @@ pub struct SweepRow {
 pub struct SealedTags {
     /// How many.
     pub count: u32,
-    /// `types::wire::metadata::Tags`, sealed for bucket, key and version.
+    /// `messages::metadata::Tags`, sealed for bucket, key and version.
     pub sealed: Bytes,
 }
 

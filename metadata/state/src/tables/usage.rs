@@ -4,11 +4,11 @@
 //! no count row --KeepUsage--> counting, bucket by bucket --CountUsage, again and again--> counted
 //! ```
 
+use messages::usage::{Quota, Usage};
 use serde::{Deserialize, Serialize};
 use types::codec;
 use types::id::{BucketId, TenantId};
 use types::name::ObjectKey;
-use types::wire::usage::{Quota, Usage};
 
 /// A bucket's usage and quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

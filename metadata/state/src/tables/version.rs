@@ -1,10 +1,10 @@
 //! Versions that a bucket keeps besides the objects that its keys show.
 
 use super::HeadRow;
+use messages::metadata::{ObjectVersion, WallTime};
+use messages::usage::Usage;
 use serde::{Deserialize, Serialize};
 use types::id::VersionId;
-use types::wire::metadata::{ObjectVersion, WallTime};
-use types::wire::usage::Usage;
 
 /// A version that is not in table `heads`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

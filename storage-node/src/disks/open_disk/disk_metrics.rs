@@ -8,9 +8,9 @@
 //! | `strongroom_disk_space_bytes` | disk, state | see [`SpaceUsage`] |
 
 use crate::volumes::store::SpaceUsage;
+use messages::shard_store::{DiskReport, DiskState};
 use metrics::gauge;
 use types::DiskId;
-use types::wire::shard_store::{DiskReport, DiskState};
 
 /// Slow disks and full disks still serve. They have states of their own here, so that an alert can name them.
 const STATES: [&str; 7] = [

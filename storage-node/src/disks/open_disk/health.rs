@@ -1,11 +1,11 @@
 //! Health of one disk: serving, failed or stalled. Also when it was last compared with the metadata.
 
 use crate::disks::open_disk::OpenDisk;
+use messages::shard_store::{DiskState, ReadError};
 use parking_lot::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::shard_store::{DiskState, ReadError};
 
 /// Since when an operation is running.
 #[derive(Default)]

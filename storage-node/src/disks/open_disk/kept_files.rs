@@ -8,11 +8,11 @@ use super::{DiskHandle, OpenDisk};
 use crate::format::{kept_file, stamp};
 use crate::volumes::error::{DiskError, is_transient};
 use bytes::Bytes;
-use std::io;
-use types::wire::disk_copy::{
+use messages::disk_copy::{
     CopyAnswer, CopyCall, CopyEpoch, CopyError, CopyFileKind, CopyFileName, MAX_FILE_BYTES,
 };
-use types::wire::shard_store::{DiskState, ReadError};
+use messages::shard_store::{DiskState, ReadError};
+use std::io;
 use types::{ByteCount, ByteOffset};
 
 /// A file that is being written. The next write replaces one that a crash has left.

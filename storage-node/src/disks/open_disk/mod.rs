@@ -37,6 +37,7 @@ use crate::volumes::recovery;
 use crate::volumes::recovery::OpenedVolumes;
 use crate::volumes::store::VolumeStore;
 use disk::{DiskIo, File, MeteredDisk};
+use messages::shard_store::{DiskReport, DiskState, ReadError};
 use metrics::Histogram;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
@@ -47,7 +48,6 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, timeout};
 use types::background::essential;
-use types::wire::shard_store::{DiskReport, DiskState, ReadError};
 use types::{ByteCount, ChunkId, DiskId, GroupId};
 
 /// Concurrent reads of one disk. Further ones get `Busy`.
@@ -379,9 +379,9 @@ mod tests {
     use super::*;
     use crate::format::record_buffer::tests::receive;
     use disk::sim::{CallOutcome, Operation, SimDisk};
+    use messages::shard_store::{PutError, PutShard};
     use std::sync::atomic::{AtomicUsize, Ordering};
     use types::shard::{ChunkDescription, ShardDigest};
-    use types::wire::shard_store::{PutError, PutShard};
     use types::{BlobId, Epoch, ShardKey, block};
 
     fn shard(disk: DiskId) -> PutShard {

@@ -9,8 +9,8 @@ use crate::format::stamp;
 use crate::volumes::error::{DiskError, is_transient};
 use bytes::Bytes;
 use disk::{BLOCK, Buffer};
-use types::wire::checkup::PROBE_BYTES;
-use types::wire::shard_store::{DiskState, PutError};
+use messages::checkup::PROBE_BYTES;
+use messages::shard_store::{DiskState, PutError};
 
 const FILE_NAME: &str = "probe";
 const _: () = assert!(PROBE_BYTES == BLOCK);

@@ -8,12 +8,12 @@ use crate::format::tombstone::Tombstone;
 use crate::volumes::index::RecordLocation;
 use crate::volumes::plan::{Batch, DeletedShards, RequestDecision, WriteRequest};
 use bytes::Bytes;
+use messages::shard_store::{DiskState, PutError, PutShard};
 use std::mem;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::Instant;
 use types::placement::Slot;
-use types::wire::shard_store::{DiskState, PutError, PutShard};
 use types::{ByteCount, DiskId, Epoch, GroupId};
 
 /// Before each further attempt, the record under the key must have been removed and written again.

@@ -7,13 +7,13 @@ use crate::format::record::RecordHeader;
 use crate::volumes::index::RecordLocation;
 use bytes::Bytes;
 use disk::{BLOCK, File};
+use messages::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 use types::block::{self, CorruptBlock};
 use types::shard::{ChunkDescription, ShardKey};
-use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
 use types::{ByteCount, ByteOffset};
 
 /// A record that is about to be read. Its file stays open until this is dropped.

@@ -23,6 +23,7 @@ use crate::volumes::error::DiskError;
 use crate::volumes::index::RecordLocation;
 use crate::volumes::store::VolumeStore;
 use futures::StreamExt;
+use messages::shard_store::ReadError;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -30,7 +31,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
 use types::ShardKey;
-use types::wire::shard_store::ReadError;
 
 /// Shards that are moved at once while there are no client requests. They share a sync.
 const CONCURRENT_MOVES: usize = 8;

@@ -8,13 +8,13 @@ use crate::format::stamp;
 use disk::{Buffer, File, IoFuture};
 use futures::FutureExt;
 use futures::future::join_all;
+use messages::shard_store::DiskState;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::size::{GIB, KIB, MIB};
-use types::wire::shard_store::DiskState;
 use types::{ByteCount, ByteOffset};
 
 const FILE_NAME: &str = "bench";

@@ -6,15 +6,15 @@ use ca::Role;
 use futures::future::join_all;
 use futures::stream::{self, FuturesUnordered, StreamExt};
 use hyper::body::Incoming;
+use messages::shard_batches::{
+    MAX_READ_BLOCKS, MAX_READS_BYTES, MAX_REQUESTS, MAX_WRITES_BYTES, encode_answer, parse_writes,
+};
+use messages::shard_http::Resource;
+use messages::shard_store::{PutShard, ReadShard};
 use rpc::bulk::{ReadBodyError, declared_length, next_piece, read_body};
 use rpc::{CallResponse, Method, MinThroughput, StatusCode, make_response, stream_response};
 use std::sync::Arc;
 use tokio::time::timeout;
-use types::wire::shard_batches::{
-    MAX_READ_BLOCKS, MAX_READS_BYTES, MAX_REQUESTS, MAX_WRITES_BYTES, encode_answer, parse_writes,
-};
-use types::wire::shard_http::Resource;
-use types::wire::shard_store::{PutShard, ReadShard};
 use types::{DiskId, codec};
 
 impl RequestHandler {

@@ -4,8 +4,8 @@
 //! The inventory is taken before the metadata is read. So a shard may arrive in between, and is checked again
 //! before it counts as missing. See `docs/design/repair.md`, Orphans.
 
+use messages::upkeep::{ChunkCoverage, ChunkRange};
 use types::placement::Slot;
-use types::wire::upkeep::{ChunkCoverage, ChunkRange};
 use types::{ChunkId, Profile};
 
 /// Differences between the inventory and the metadata.
@@ -80,9 +80,9 @@ fn ids(range: &ChunkRange) -> impl Iterator<Item = ChunkId> + use<> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::upkeep::CoveredRun;
     use proptest::prelude::*;
     use types::Epoch;
-    use types::wire::upkeep::CoveredRun;
 
     const K: usize = 4;
 

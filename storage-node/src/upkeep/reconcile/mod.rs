@@ -21,6 +21,8 @@ use super::UpkeepWorker;
 use crate::node::Node;
 use crate::upkeep::reconcile::compare::{InventoryDifference, compare_inventory};
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
+use messages::shard_store::{DiskReport, ReadError};
 use parking_lot::Mutex;
 use progress::{DiskProgress, first_unsettled};
 use std::collections::BTreeMap;
@@ -28,8 +30,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::{Group, Slot};
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::{DiskReport, ReadError};
 use types::{ChunkId, DiskId, Epoch, ShardKey};
 
 /// How often all shards are compared if the scrub has no period.

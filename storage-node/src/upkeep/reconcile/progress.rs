@@ -5,9 +5,9 @@
 //! that arrives late, which makes the number of such shards rise. This module does no I/O.
 
 use crate::node::InventoryEntry;
+use messages::upkeep::ChunkCoverage;
 use std::collections::BTreeMap;
 use types::placement::{Group, Slot};
-use types::wire::upkeep::ChunkCoverage;
 use types::{ByteCount, ChunkId, Epoch, GroupId};
 
 /// The slots of one disk after a comparison.

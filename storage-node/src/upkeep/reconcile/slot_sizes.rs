@@ -3,11 +3,11 @@
 use super::progress::DiskProgress;
 use crate::upkeep::UpkeepWorker;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
+use messages::upkeep_news::{MAX_SLOT_SIZES, SlotSizes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::DiskId;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep_news::{MAX_SLOT_SIZES, SlotSizes};
 
 /// Disks in one call, which must stay below the size limit of calls.
 const DISKS_PER_CALL: usize = 8;

@@ -16,11 +16,11 @@ use crate::node::Node;
 use decode::RebuildError;
 use futures::StreamExt;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::MetadataError;
+use messages::shard_store::PutShard;
+use messages::upkeep::{CompletedRepair, MAX_TASKS, RepairTask, RunSlot};
 use std::sync::Arc;
 use types::placement::GroupTable;
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::PutShard;
-use types::wire::upkeep::{CompletedRepair, MAX_TASKS, RepairTask, RunSlot};
 use types::{ByteCount, ChunkId, DiskId, ShardKey};
 
 /// Runs whose repair is reported in one call.

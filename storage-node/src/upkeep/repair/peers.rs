@@ -4,6 +4,8 @@ use super::decode::shard_key;
 use super::vote::is_well_formed;
 use bytes::Bytes;
 use futures::future::join_all;
+use messages::ShardStore;
+use messages::shard_store::{ReadError, ReadShard};
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -11,8 +13,6 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::placement::Group;
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::shard_store::{ReadError, ReadShard};
 use types::{ByteCount, ChunkId, DiskId, ShardKey};
 
 /// How long another disk may take to answer.

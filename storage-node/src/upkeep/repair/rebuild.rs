@@ -14,6 +14,8 @@ use erasure::ErasureCoder;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use messages::ShardStore;
+use messages::shard_store::{ReadError, ReadShard};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,8 +23,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use types::block;
 use types::placement::Group;
 use types::shard::ChunkDescription;
-use types::wire::ShardStore;
-use types::wire::shard_store::{ReadError, ReadShard};
 use types::{ByteCount, ChunkId, DiskId, Profile, ShardKey};
 
 /// A rebuilt shard, ready to be stored.

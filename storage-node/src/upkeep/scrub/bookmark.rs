@@ -6,7 +6,7 @@
 use crate::disks::open_disk::state_file;
 use crate::format::fields::{FieldReader, FieldWriter};
 use disk::{BLOCK, Buffer};
-use types::wire::metadata::WallTime;
+use messages::metadata::WallTime;
 use types::{ChunkId, DiskId, GroupId, ShardKey};
 
 pub const FILE_NAME: &str = "scrub";

@@ -25,6 +25,9 @@ use bookmark::{ScrubBookmark, ScrubPhase};
 use futures::StreamExt;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::metadata::WallTime;
+use messages::scrub::ScrubNews;
+use messages::shard_store::ReadError;
 use metrics::{Counter, counter, gauge};
 use parking_lot::Mutex;
 use schedule::{ScrubSchedule, ScrubStep, ShardAmount, visit_order};
@@ -34,9 +37,6 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 use types::placement::Slot;
-use types::wire::metadata::WallTime;
-use types::wire::scrub::ScrubNews;
-use types::wire::shard_store::ReadError;
 use types::{DiskId, GroupId, ShardKey};
 
 /// Shards of one disk that are read at once in a hurried round, while there are no client requests.

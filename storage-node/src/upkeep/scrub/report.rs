@@ -5,12 +5,12 @@ use super::schedule::{ScrubProgress, ScrubSchedule, ScrubStep};
 use crate::upkeep::UpkeepWorker;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::metadata::WallTime;
+use messages::scrub::{DiskScrubStatus, ScrubError, ScrubState};
+use messages::shard_store::{DiskReport, DiskState};
+use messages::{ScrubService, ShardStore};
 use std::time::Duration;
 use types::DiskId;
-use types::wire::metadata::WallTime;
-use types::wire::scrub::{DiskScrubStatus, ScrubError, ScrubState};
-use types::wire::shard_store::{DiskReport, DiskState};
-use types::wire::{ScrubService, ShardStore};
 
 impl ScrubService for UpkeepWorker {
     fn begin_scrub(&self, disk: Option<DiskId>) -> BoxFuture<'_, Result<(), ScrubError>> {

@@ -9,8 +9,8 @@
 
 use super::bookmark::{FIRST_KEY, ScrubBookmark, ScrubPhase};
 use crate::upkeep::recent_rate::RecentRate;
+use messages::metadata::WallTime;
 use std::time::Duration;
-use types::wire::metadata::WallTime;
 use types::{ChunkId, ShardKey};
 
 /// A disk rests for at most this part of the period. So the result of an operator's round is shown for that

@@ -11,8 +11,8 @@ use crate::format::tombstone;
 use crate::format::tombstone::{Tombstone, TombstoneRecord};
 use crate::volumes::index::RecordLocation;
 use crate::volumes::plan::OpenVolume;
+use messages::shard_store::{PutError, PutShard};
 use std::collections::HashMap;
-use types::wire::shard_store::{PutError, PutShard};
 use types::{ByteCount, ByteOffset, ShardKey};
 
 impl VolumeStore {

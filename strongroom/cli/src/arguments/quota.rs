@@ -4,9 +4,9 @@ use crate::output::display::size;
 use crate::output::json_text::write_json;
 use anyhow::Result;
 use host::stdout::write_line;
+use messages::usage::{LimitChange, Quota, QuotaChange, Usage, UsageCount};
 use serde_json::Value;
 use types::ByteCount;
-use types::wire::usage::{LimitChange, Quota, QuotaChange, Usage, UsageCount};
 
 /// The quota arguments.
 #[derive(clap::Args)]

@@ -2,9 +2,9 @@
 
 use anyhow::{Result, ensure};
 use ca::{Identity, Role, TextSignature};
+use messages::metadata::{ListSignature, SignedLine};
 use rustls::pki_types::CertificateDer;
 use serde::de::DeserializeOwned;
-use types::wire::metadata::{ListSignature, SignedLine};
 
 /// Reads a line of JSON and the line with its signature, and returns its signer. `what` names it in errors, and `signed`
 /// finds the time in it.

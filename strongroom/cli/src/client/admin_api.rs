@@ -136,7 +136,7 @@ impl AdminApi {
             }
             None => (self.address.host(), written),
         };
-        let client = gateway::direct_client()
+        let client = rpc::direct_client()
             .tls_backend_preconfigured(self.credentials.client()?)
             .resolve_to_addrs(&name, &sockets);
         let client = ClientBuilder::from(client).timeout(timeout).build()?;

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, bail};
 use client::RemoteMetadata;
-use types::wire::UsageService;
-use types::wire::metadata::Bucket;
-use types::wire::usage::BucketUsage;
+use messages::UsageService;
+use messages::metadata::Bucket;
+use messages::usage::BucketUsage;
 use types::{BucketId, BucketName};
 
 pub async fn find_bucket(

@@ -12,6 +12,9 @@ use host::pem_files::credentials;
 use host::process_end::spawn_abandonable;
 use host::runtime::block_on;
 use host::server_addresses::ServerAddresses;
+use messages::EnrolmentService;
+use messages::calls::RemoteServices;
+use messages::metadata::MetadataError;
 use rpc::{AddressBook, AddressResolver};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -19,9 +22,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use types::wire::EnrolmentService;
-use types::wire::calls::RemoteServices;
-use types::wire::metadata::MetadataError;
 use types::{HostAddress, NodeId};
 
 /// An operator's certificate is renewed when it is valid for less than this.

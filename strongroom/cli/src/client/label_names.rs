@@ -3,12 +3,12 @@
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use icu_normalizer::ComposingNormalizerBorrowed;
+use messages::LabelNames;
+use messages::metadata::MetadataError;
 use std::fmt;
 use std::str::FromStr;
 use types::label::ParseLabelError;
 use types::label_catalogue::ParseNamesError;
-use types::wire::LabelNames;
-use types::wire::metadata::MetadataError;
 use types::{Label, LabelCatalogue};
 
 /// A label on a command line.

@@ -6,6 +6,9 @@
 use super::cluster::{Cluster, is_role_refused};
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
+use messages::AdminService;
+use messages::admin::ServerRole;
+use messages::metadata::MetadataError;
 use std::convert::Infallible;
 use std::fmt;
 use std::str::FromStr;
@@ -13,9 +16,6 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use types::server_names::{NamedServer, ServerNames, shell_word};
-use types::wire::AdminService;
-use types::wire::admin::ServerRole;
-use types::wire::metadata::MetadataError;
 use types::{IdError, NodeId};
 
 /// How long a command waits for names that it only shows.

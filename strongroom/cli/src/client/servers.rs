@@ -11,13 +11,13 @@ use anyhow::{Context, Result, anyhow, ensure};
 use ca::{Identity, Role};
 use client::{RemoteMetadata, ScrubReport};
 use cluster_status::status::ClusterStatus;
+use messages::AdminService;
+use messages::admin::{DiskSlots, ServerInfo, ServerRole};
+use messages::metadata::MetadataError;
+use messages::shard_store::{DiskReport, DiskState};
 use std::collections::BTreeMap;
 use std::iter;
 use std::time::Duration;
-use types::wire::AdminService;
-use types::wire::admin::{DiskSlots, ServerInfo, ServerRole};
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::{DiskReport, DiskState};
 use types::{DiskId, HostAddress, NodeId};
 
 /// Longer than the metadata servers are waited for anyway.
@@ -290,7 +290,7 @@ fn members_of(disks: &[DiskSlots], servers: &[ServerInfo]) -> Vec<Member> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::metadata::WallTime;
+    use messages::metadata::WallTime;
 
     /// Each disk is with its server, also if the cluster has no row for that server. Gateways come first.
     #[test]

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
+use messages::AdminService;
+use messages::admin::UnreadableObject;
 use types::NodeId;
-use types::wire::AdminService;
-use types::wire::admin::UnreadableObject;
 
 /// How many objects a summary names.
 pub const MAX_NAMED: usize = 20;

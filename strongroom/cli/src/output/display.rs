@@ -3,7 +3,7 @@
 pub use host::date::date;
 pub use host::size::size;
 pub use host::terminal::printable;
-use types::wire::admin::ServerRole;
+use messages::admin::ServerRole;
 use types::{Label, LabelCatalogue};
 
 /// Columns as wide as their widest cell, two spaces apart; the first row is the heading. Cells are made [`printable`].
@@ -50,7 +50,7 @@ pub fn key_scope(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::metadata::WallTime;
+    use messages::metadata::WallTime;
 
     #[test]
     fn things_are_shown() {

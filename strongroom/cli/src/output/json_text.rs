@@ -6,13 +6,13 @@ use super::display;
 use crate::client::server_names;
 use anyhow::Result;
 use host::stdout::{write_exact, write_line};
+use messages::healing::HealingState;
+use messages::metadata::WallTime;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::fmt::Display;
 use types::profile::DiskClass;
-use types::wire::healing::HealingState;
-use types::wire::metadata::WallTime;
 use types::{BucketId, ClusterId, DiskId, Label, LabelCatalogue, NodeId, Profile, TenantId};
 
 type ToText = fn(&Value) -> Option<String>;

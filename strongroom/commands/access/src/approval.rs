@@ -12,10 +12,10 @@ use cli::output::json_text::{write_json, write_json_with_names};
 use client::RemoteMetadata;
 use host::duration::readable_duration;
 use host::stdout::write_line;
+use messages::Approvals;
+use messages::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
 use serde_json::json;
 use types::LabelCatalogue;
-use types::wire::Approvals;
-use types::wire::approvals::{ApprovalRequest, ApprovalSubject, KeyRule};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {

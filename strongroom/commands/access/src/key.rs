@@ -13,12 +13,12 @@ use client::RemoteMetadata;
 use gateway::IssuedKey;
 use host::accounts::to_ini;
 use host::stdout::write_line;
-use serde_json::json;
-use types::wire::accounts::{
+use messages::accounts::{
     AccessKeyInfo, AccessKeyState, Credential, NewAccessKey, is_access_key_id,
 };
-use types::wire::admin::ServerRole;
-use types::wire::{AccountService, AdminService};
+use messages::admin::ServerRole;
+use messages::{AccountService, AdminService};
+use serde_json::json;
 use types::{Label, LabelCatalogue, NodeId};
 
 #[derive(clap::Args)]

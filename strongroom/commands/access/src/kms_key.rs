@@ -9,10 +9,10 @@ use cli::output::json_text::{write_done, write_json, write_json_with_names};
 use client::RemoteMetadata;
 use host::accounts::DEFAULT_TENANT;
 use host::stdout::write_line;
+use messages::AccountService;
+use messages::named_keys::{NamedKeyChange, NamedKeyState, NewNamedKey, WAITING_DAYS};
 use serde_json::json;
 use types::encryption::{MAX_KEY_NAME, is_key_name};
-use types::wire::AccountService;
-use types::wire::named_keys::{NamedKeyChange, NamedKeyState, NewNamedKey, WAITING_DAYS};
 use types::{BucketName, ObjectKey};
 
 /// Most objects that are named without `--json`.

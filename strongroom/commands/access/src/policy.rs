@@ -18,14 +18,14 @@ use gateway::{
 use host::pem_files::credentials;
 use host::process_end::Exit;
 use host::stdout::write_line;
+use messages::MetadataService;
+use messages::accounts::User;
+use messages::metadata::{Bucket, BucketSetting, MetadataError};
+use messages::policies::UserGroup;
+use messages::usage::BucketUsage;
 use reqwest::Method;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use types::wire::MetadataService;
-use types::wire::accounts::User;
-use types::wire::metadata::{Bucket, BucketSetting, MetadataError};
-use types::wire::policies::UserGroup;
-use types::wire::usage::BucketUsage;
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -8,10 +8,10 @@ use cli::output::display;
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::UsageService;
+use messages::usage::{QuotaHolder, TenantUsage};
 use serde_json::{Value, json};
 use types::TenantId;
-use types::wire::UsageService;
-use types::wire::usage::{QuotaHolder, TenantUsage};
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -12,9 +12,9 @@ use cli::output::json_text::{write_done, write_json};
 use client::RemoteMetadata;
 use host::accounts::DEFAULT_TENANT;
 use host::stdout::write_line;
+use messages::AccountService;
+use messages::accounts::is_user_name;
 use std::path::PathBuf;
-use types::wire::AccountService;
-use types::wire::accounts::is_user_name;
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -12,15 +12,15 @@ use cli::output::json_text::{write_done, write_json, write_json_with_names};
 use client::RemoteMetadata;
 use host::duration::{exact_duration, parse_duration};
 use host::stdout::write_line;
-use serde_json::{Value, json};
-use types::profile::DiskClass;
-use types::wire::Sites;
-use types::wire::accounts::User;
-use types::wire::metadata::{Bucket, BucketTransfers, Dataset, MetadataError};
-use types::wire::usage::{
+use messages::Sites;
+use messages::accounts::User;
+use messages::metadata::{Bucket, BucketTransfers, Dataset, MetadataError};
+use messages::usage::{
     BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder, ResealProgress,
 };
-use types::wire::{AccountService, AdminService, MetadataService, UsageService};
+use messages::{AccountService, AdminService, MetadataService, UsageService};
+use serde_json::{Value, json};
+use types::profile::DiskClass;
 use types::{BucketId, BucketName};
 
 #[derive(clap::Args)]

@@ -4,9 +4,9 @@ use anyhow::{Context, Result};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::Recovery;
+use messages::metadata::Bucket;
 use serde_json::json;
-use types::wire::Recovery;
-use types::wire::metadata::Bucket;
 
 /// Releases those of the buckets that are closed.
 pub(crate) async fn run(

@@ -13,16 +13,14 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::duration::{exact_duration, parse_duration, readable_duration};
 use host::stdout::write_line;
+use messages::Destructions;
+use messages::destruction::{Destruction, DestructionRequest, DestructionStage, DestructionTarget};
+use messages::metadata::MetadataError;
+use messages::records::TargetOutcome;
 use serde_json::json;
 use std::path::PathBuf;
 use targets::{DeletionPlans, Selection};
 use types::NodeId;
-use types::wire::Destructions;
-use types::wire::destruction::{
-    Destruction, DestructionRequest, DestructionStage, DestructionTarget,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::records::TargetOutcome;
 use versions::ChosenVersions;
 
 pub use targets::begin_command;

@@ -5,12 +5,12 @@ use cli::client::label_names::{LabelArg, names_at};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::LabelNames;
+use messages::MetadataService;
+use messages::labels::{Relabel, Relabelled};
+use messages::metadata::Bucket;
 use serde_json::json;
 use std::collections::BTreeSet;
-use types::wire::LabelNames;
-use types::wire::MetadataService;
-use types::wire::labels::{Relabel, Relabelled};
-use types::wire::metadata::Bucket;
 
 pub(crate) async fn run(
     servers: &RemoteMetadata,

@@ -9,8 +9,8 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::duration::{exact_duration, parse_duration, readable_duration};
 use host::stdout::write_line;
-use types::wire::DowntimeService;
-use types::wire::downtime::{ClusterTime, Downtime};
+use messages::DowntimeService;
+use messages::downtime::{ClusterTime, Downtime};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {

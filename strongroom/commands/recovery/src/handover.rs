@@ -2,10 +2,10 @@
 
 use cli::client::server_names::known;
 use client::RemoteMetadata;
+use messages::metadata::MetadataError;
+use messages::trail::HANDOVER_UNDER_WAY;
+use messages::{AdminService, AuditTrails};
 use types::NodeId;
-use types::wire::metadata::MetadataError;
-use types::wire::trail::HANDOVER_UNDER_WAY;
-use types::wire::{AdminService, AuditTrails};
 
 /// A server that has not answered the leader for so many milliseconds is probably lost.
 const SILENT_MS: u64 = 2000;

@@ -9,16 +9,16 @@ use cli::output::json_text::write_json;
 use cli::output::progress::{self, ProgressStep, Unit};
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::admin::{
+    AddMemberProgress, AuditFinding, BackupInfo, BackupProgress, FeatureLevels, MetadataMember,
+    ServerAudit, ServerRole,
+};
+use messages::metadata::MetadataError;
 use server::role;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::NodeId;
-use types::wire::AdminService;
-use types::wire::admin::{
-    AddMemberProgress, AuditFinding, BackupInfo, BackupProgress, FeatureLevels, MetadataMember,
-    ServerAudit, ServerRole,
-};
-use types::wire::metadata::MetadataError;
 
 /// Between two looks at a learner.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -13,12 +13,12 @@ use client::RemoteMetadata;
 use cluster_status::recovery::{lines, warnings};
 use host::files;
 use host::stdout::write_line;
+use messages::Recovery;
+use messages::metadata::MetadataError;
+use messages::recovery::{RecoveryKeyId, RecoveryStatus};
 use seal::recovery::RecoveryKey;
 use serde_json::json;
 use std::path::PathBuf;
-use types::wire::Recovery;
-use types::wire::metadata::MetadataError;
-use types::wire::recovery::{RecoveryKeyId, RecoveryStatus};
 
 #[derive(clap::Args)]
 pub struct Options {

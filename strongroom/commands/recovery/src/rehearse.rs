@@ -17,6 +17,9 @@ use host::config_file::read_config;
 use host::files;
 use host::server_folder::ServerFolder;
 use host::stdout::write_line;
+use messages::admin::ServerRole;
+use messages::metadata::WallTime;
+use messages::recovery::KeyFilesState;
 use metadata::keyring::{Rehearsal, rehearse};
 use metadata::raft::{Restore, stored_backups};
 use metadata::{ArchivedGroupTable, Keyring, Store, ring_seals};
@@ -26,9 +29,6 @@ use server::role::metadata_args::MetadataArgs;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
-use types::wire::recovery::KeyFilesState;
 use types::{ClusterId, DiskId};
 
 #[derive(clap::Args)]

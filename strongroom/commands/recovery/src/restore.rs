@@ -14,6 +14,7 @@ use host::config_file::read_config;
 use host::date::now;
 use host::files::{self, FileAccess};
 use host::stdout::write_line;
+use messages::admin::ServerRole;
 use metadata::raft::Restore;
 use metadata::server_secrets::ServerSecrets;
 use metadata::{ArchivedGroupTable, RestoredServer};
@@ -24,7 +25,6 @@ use setup_commands::servers::first_server::{self, FirstServer};
 use std::fs;
 use std::path::{Path, PathBuf};
 use types::ClusterId;
-use types::wire::admin::ServerRole;
 
 #[derive(clap::Args)]
 #[command(mut_group("kept", |group| group.required(true)))]

@@ -7,10 +7,10 @@ use cli::client::unreadable_objects::{MAX_NAMED, ask, object_lines};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::Recovery;
+use messages::admin::UnreadableObject;
+use messages::recovery::GiveUpStep;
 use serde_json::json;
-use types::wire::Recovery;
-use types::wire::admin::UnreadableObject;
-use types::wire::recovery::GiveUpStep;
 
 #[derive(clap::Args)]
 pub struct Options {

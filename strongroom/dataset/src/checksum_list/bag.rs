@@ -12,7 +12,6 @@ use crate::listed_sum::ListedSum;
 use crate::source::{Source, SourceFile};
 use crate::spool::{Sorted, Spool};
 use anyhow::{Context, Result, bail, ensure};
-use gateway::TextReader;
 use host::files::MAX_TEXT_BYTES;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -20,6 +19,7 @@ use std::io::{BufReader, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use types::size::MIB;
+use types::text::TextReader;
 
 const DECLARATION: &str = "bagit.txt";
 const INFO: &str = "bag-info.txt";

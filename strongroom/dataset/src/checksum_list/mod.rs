@@ -27,7 +27,7 @@ use super::spool::{Sorted, Spool};
 use algorithm::{ALGORITHMS, parse_sum};
 use anyhow::{Context, Result, ensure};
 use bag::Bag;
-use gateway::{BodyHasher, TextReader};
+use gateway::BodyHasher;
 use lines::Dialect;
 use parking_lot::Mutex;
 use std::fs::{self, File};
@@ -35,6 +35,7 @@ use std::io::{self, BufRead, BufReader, Seek};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use types::attributes::ChecksumAlgorithm::Sha256;
+use types::text::TextReader;
 
 const NO_CHECKSUMS: &str = "it has no checksums";
 

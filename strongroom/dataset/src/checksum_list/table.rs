@@ -5,8 +5,8 @@ use super::{ALGORITHMS, parse_sum, plain_word};
 use crate::listed_sum::ListedSum;
 use anyhow::{Context, Result, bail, ensure};
 use csv::{ByteRecord, Reader, ReaderBuilder};
-use gateway::TextError;
 use std::io::{self, Read};
+use types::text::TextError;
 
 /// The heading or the first checksum is within this many bytes.
 const SEARCHED_BYTES: u64 = 64 << 10;

@@ -38,6 +38,7 @@ use cli::client::s3_client::{S3Client, refusal};
 use cli::output::display::{printable, size};
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
+use messages::usage::LimitChange;
 use reqwest::Method;
 use round::{Import, Round};
 use serde_json::json;
@@ -45,7 +46,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use target::Target;
 use transfer::Totals;
-use types::wire::usage::LimitChange;
 
 /// A source that changes during a round gets another one, up to this many.
 const MAX_ROUNDS: u32 = 3;

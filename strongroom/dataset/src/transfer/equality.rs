@@ -13,10 +13,10 @@ use cli::output::display::printable;
 use cli::output::json_text::write_json;
 use host::size::size;
 use host::stdout::write_line;
+use messages::metadata::AUTOMATIC_VERSIONS;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
-use types::wire::metadata::AUTOMATIC_VERSIONS;
 
 /// What a gateway says after it has read a part of a version.
 #[derive(PartialEq, Eq, Deserialize)]

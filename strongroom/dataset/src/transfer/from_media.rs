@@ -12,13 +12,13 @@ use host::size::size;
 use host::stdout::write_line;
 use media::group::{Group, Lost};
 use media::{Media, Packs};
+use messages::metadata::TransferHeader;
 use reqwest::Method;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use types::ClusterId;
-use types::wire::metadata::TransferHeader;
 
 #[derive(clap::Args)]
 pub(crate) struct MediaOptions {

@@ -13,11 +13,11 @@ use host::date::{now, parse_moment};
 use host::duration::readable_duration;
 use host::size::size;
 use host::stdout::write_line;
+use messages::metadata::Protection;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
-use types::wire::metadata::Protection;
 
 /// What a bucket has sent and received.
 #[derive(Serialize, Deserialize)]

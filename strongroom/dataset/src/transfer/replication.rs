@@ -12,6 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use cli::arguments::quota;
 use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, refusal};
+use messages::usage::LimitChange;
 use parking_lot::Mutex;
 use reqwest::Method;
 use s3_endpoint::{Endpoints, ForeignStore, S3Endpoint, parse_document};
@@ -21,7 +22,6 @@ use std::path::PathBuf;
 use std::thread::ScopedJoinHandle;
 use std::time::Duration;
 use types::BucketName;
-use types::wire::usage::LimitChange;
 
 /// Buckets that `--once` carries at the same time.
 const BUCKETS_AT_ONCE: usize = 4;

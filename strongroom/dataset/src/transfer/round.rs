@@ -9,9 +9,9 @@ use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, persist, refusal};
 use host::size::size;
 use host::stdout::{write_exact, write_line};
+use messages::metadata::AUTOMATIC_VERSIONS;
 use reqwest::Method;
 use serde_json::json;
-use types::wire::metadata::AUTOMATIC_VERSIONS;
 
 /// What the buckets of one command share.
 pub(super) struct Link<'a> {

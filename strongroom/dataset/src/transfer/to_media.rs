@@ -13,12 +13,12 @@ use host::size::size;
 use host::stdout::write_line;
 use media::Packs;
 use media::group::{self, Group, GroupWriter};
+use messages::usage::LimitChange;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use types::id::TransferId;
-use types::wire::usage::LimitChange;
 
 /// Room for both headers, and for the folder.
 const HEADER_ROOM: u64 = 3 << 20;

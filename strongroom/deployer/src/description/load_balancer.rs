@@ -3,9 +3,9 @@
 use crate::description::Machine;
 use crate::toml_reader::{Lined, TomlReader};
 use gateway::{ProxyMode, ProxyNetwork};
+use messages::admin::ServerRole;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use toml::de::DeTable;
-use types::wire::admin::ServerRole;
 
 const DEFAULT_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 443);
 

@@ -6,13 +6,13 @@ use crate::description::{CommandTemplates, Machine, ports};
 use crate::toml_reader::{Lined, TomlReader};
 use cli::arguments::names::bucket_name;
 use cli::arguments::quota;
+use messages::admin::ServerRole;
+use messages::usage::LimitChange;
 use reqwest::Url;
 use std::path::{Path, PathBuf};
 use toml::de::DeTable;
 use types::host_address::is_host_name;
 use types::size::KIB;
-use types::wire::admin::ServerRole;
-use types::wire::usage::LimitChange;
 
 const KEYS: [&str; 11] = [
     "server",

@@ -4,9 +4,9 @@ use super::planner::Planner;
 use crate::description::{ClusterDescription, Machine, ROLES};
 use crate::state::{ClusterState, KnownDisk, KnownServer};
 use crate::steps::{Action, Input, NUMBER};
+use messages::admin::ServerRole;
 use std::collections::BTreeSet;
 use types::profile::DiskClass;
-use types::wire::admin::ServerRole;
 use types::{HostAddress, NodeId};
 
 impl Planner<'_> {

@@ -3,9 +3,9 @@
 use super::planner::Planner;
 use crate::description::{ClusterDescription, CommandTemplates, Machine, ports};
 use crate::steps::{Action, ClusterOrigin, Input, NUMBER, Step, quoted};
+use messages::admin::ServerRole;
 use std::net::SocketAddr;
 use types::profile::DiskClass;
-use types::wire::admin::ServerRole;
 
 impl Planner<'_> {
     pub(super) fn make_cluster(&mut self, first: &Machine, wanted: &ClusterDescription) {

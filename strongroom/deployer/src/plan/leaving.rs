@@ -3,8 +3,8 @@
 use super::planner::Planner;
 use crate::description::{Machine, ROLES};
 use crate::state::ClusterState;
+use messages::admin::ServerRole;
 use types::NodeId;
-use types::wire::admin::ServerRole;
 
 impl Planner<'_> {
     pub(super) fn drain(&mut self, machine: &Machine, node: NodeId, state: &ClusterState) {

@@ -27,9 +27,9 @@ use crate::description::{ClusterDescription, ROLES};
 use crate::remote::Server;
 use crate::state::ClusterState;
 use crate::{classes, settings};
+use messages::admin::ServerRole;
 use metadata::feature_level;
 use planner::Planner;
-use types::wire::admin::ServerRole;
 
 /// The steps from `state` to `wanted`. `None`: there is no cluster yet.
 pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) -> Plan {

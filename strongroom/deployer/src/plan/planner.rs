@@ -2,9 +2,9 @@
 
 use crate::description::{CommandTemplates, Machine};
 use crate::steps::{Action, Input, Step};
+use messages::admin::ServerRole;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::wire::admin::ServerRole;
 use types::{DiskId, NodeId};
 
 /// The steps, and what an operator should know besides.

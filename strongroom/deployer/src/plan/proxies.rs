@@ -5,8 +5,8 @@ use crate::description::Machine;
 use crate::proxy_lines::ProxyLines;
 use crate::state::ClusterState;
 use crate::steps::{Action, Input};
+use messages::admin::ServerRole;
 use types::NodeId;
-use types::wire::admin::ServerRole;
 
 const ROLE: ServerRole = ServerRole::Gateway;
 

@@ -13,9 +13,9 @@ use crate::steps::{Action, Input, Step, quoted};
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
+use messages::Sites;
 use sha2::{Digest, Sha256};
 use std::path::Path;
-use types::wire::Sites;
 
 /// A file that the service must have.
 pub(super) struct WantedFile {

@@ -10,6 +10,7 @@ use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use host::date::now;
 use host::stdout::write_line;
+use messages::admin::ServerRole::Metadata;
 use metadata::ArchivedGroupTable;
 use metadata::raft::{BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE};
 use recovery_commands::backup::kept_keys::KeptKeys;
@@ -20,7 +21,6 @@ use seal::recovery::RecoveryKey;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use types::wire::admin::ServerRole::Metadata;
 
 /// What the first machine gets.
 pub(super) struct Transfer {

@@ -15,14 +15,14 @@ use crate::notices::notice;
 use crate::version::Version;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use messages::metadata::WallTime;
+use messages::trail::parse_time;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use s3_endpoint::Listing;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tree::{FolderListing, Listed};
 use types::background::essential;
-use types::wire::metadata::WallTime;
-use types::wire::trail::parse_time;
 
 /// The most that a gateway returns.
 const PAGE_ENTRIES: u32 = 1000;

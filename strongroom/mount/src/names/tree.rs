@@ -8,10 +8,10 @@
 use super::odd;
 use crate::ids::{File, Inode};
 use hashbrown::HashTable;
+use messages::metadata::WallTime;
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use types::wire::metadata::WallTime;
 
 /// An entry of a listing.
 #[derive(Clone, Debug)]

@@ -166,7 +166,7 @@ fn has_no_route(error: &reqwest::Error) -> bool {
 }
 
 fn builder(roots: Option<&[Certificate]>, tunnel: Option<&Tunnel>) -> ClientBuilder {
-    let mut http = gateway::direct_client()
+    let mut http = rpc::direct_client()
         .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(CONNECT_TIMEOUT);
     if let Some(tunnel) = tunnel {

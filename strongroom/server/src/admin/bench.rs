@@ -4,13 +4,13 @@ use client::StorageNodes;
 use futures::future::join_all;
 use gateway::{MeasuredDisk, MeasuredLink};
 use machine::Machine;
+use messages::{ShardStore, UpkeepService};
 use rpc::bulk::Direction;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use storage_node::Node;
 use types::NodeId;
-use types::wire::{ShardStore, UpkeepService};
 
 /// To one server: enough to fill a link with delay, and no more than a server with many callers allows.
 const MIN_CONNECTIONS: usize = 4;

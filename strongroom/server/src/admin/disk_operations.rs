@@ -11,6 +11,9 @@ use gateway::{
     CheckRequest, ClusterSetup, MeasuredDisk, MeasuredLink, RemoveOrphansRequest, ReplaceRequest,
     ScrubRequest,
 };
+use messages::metadata::MetadataError;
+use messages::shard_store::{DiskReport, DiskState};
+use messages::{ScrubService, ShardStore, UpkeepService};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,9 +21,6 @@ use storage_node::Node;
 use storage_node::upkeep::UpkeepWorker;
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::{DiskReport, DiskState};
-use types::wire::{ScrubService, ShardStore, UpkeepService};
 use types::{DiskId, NodeId};
 
 /// How long the slots of a lost disk may take to move. Then the command fails with the reason, and can be run again.
@@ -152,7 +152,7 @@ impl DiskOperations {
 }
 
 impl gateway::AdminOperations for DiskOperations {
-    fn inventory(&self, disk: DiskId) -> Result<types::wire::inventory::DiskInventory, String> {
+    fn inventory(&self, disk: DiskId) -> Result<messages::inventory::DiskInventory, String> {
         (self.node.disk_inventory(disk)).map_err(|error| error.to_string())
     }
 

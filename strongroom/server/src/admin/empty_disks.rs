@@ -8,14 +8,14 @@ use crate::disk_folders::new_disk::ensure_new_disk;
 use anyhow::Result;
 use futures::future::join_all;
 use gateway::ReplaceRequest;
+use messages::ShardStore;
+use messages::metadata::MetadataError;
+use messages::shard_store::DiskState;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use types::DiskId;
 use types::placement::Disk;
-use types::wire::ShardStore;
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::DiskState;
 
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// After a failed admission. Each attempt may use up the id of a disk.

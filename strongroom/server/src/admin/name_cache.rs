@@ -1,12 +1,12 @@
 //! The names of the servers, as this process last heard them. They outlast an outage of the metadata servers.
 
+use messages::AdminService;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::NodeId;
 use types::server_names::ServerNames;
-use types::wire::AdminService;
 
 /// How long a status or metrics wait for names.
 const NAMES_TIMEOUT: Duration = Duration::from_secs(1);

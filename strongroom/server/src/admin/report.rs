@@ -18,6 +18,12 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join, join4};
 use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusReporter};
 use host::listen_address::optional_listen_address;
+use messages::checkup::Checkup;
+use messages::metadata::MetadataError;
+use messages::shard_store::{DiskReport, DiskState};
+use messages::upkeep::ClusterHealth;
+use messages::upkeep_news::UpkeepNews;
+use messages::{ShardStore, UpkeepService, UsageService};
 use metadata::raft::RaftNode;
 use metadata::shared_servers::SharedServers;
 use parking_lot::Mutex;
@@ -28,12 +34,6 @@ use storage_node::upkeep::UpkeepWorker;
 use tokio::time::timeout;
 use types::placement::GroupTable;
 use types::server_names::ServerNames;
-use types::wire::checkup::Checkup;
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::{DiskReport, DiskState};
-use types::wire::upkeep::ClusterHealth;
-use types::wire::upkeep_news::UpkeepNews;
-use types::wire::{ShardStore, UpkeepService, UsageService};
 use types::{ClusterId, HostAddress, NodeId, Profile};
 
 /// The state of the metadata servers in this process.
@@ -463,11 +463,11 @@ impl HealthEndpoint {
 mod tests {
     use super::*;
     use bytes::Bytes;
+    use messages::calls::{Call, RemoteServices, Transport};
+    use messages::shard_store::{PutError, PutShard, ReadError, ReadShard};
+    use messages::upkeep::RepairBacklog;
     use tokio::time::Instant;
     use types::shard::ChunkDescription;
-    use types::wire::calls::{Call, RemoteServices, Transport};
-    use types::wire::shard_store::{PutError, PutShard, ReadError, ReadShard};
-    use types::wire::upkeep::RepairBacklog;
     use types::{DiskId, ShardKey, codec};
 
     /// Metadata servers that answer with this health. None: they take every call and never answer.

@@ -11,6 +11,8 @@ use super::s3_backups::{FileLengths, S3Backups, S3Place, file_lengths};
 use super::{SCHEDULED, interval, kept_backups};
 use anyhow::{Context, Result, anyhow};
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
+use messages::metadata::WallTime;
+use messages::recovery::BackupCopyStatus;
 use metadata::Registrar;
 use metadata::raft::{BackupDescription, DESCRIPTION_FILE, StoredBackup, stored_backups};
 use s3_endpoint::S3Endpoint;
@@ -20,8 +22,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::ClusterId;
-use types::wire::metadata::WallTime;
-use types::wire::recovery::BackupCopyStatus;
 
 /// Between two looks at the folder.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);

@@ -14,10 +14,10 @@ mod off_site;
 pub mod s3_backups;
 pub(crate) mod schedule;
 
+use messages::admin::SCHEDULED_BACKUP as SCHEDULED;
 use metadata::KnownSettings;
 use std::time::Duration;
 use types::cluster_settings::Setting;
-use types::wire::admin::SCHEDULED_BACKUP as SCHEDULED;
 
 /// How many scheduled backups are kept.
 fn kept_backups(settings: &KnownSettings) -> usize {

@@ -11,6 +11,10 @@ use super::{SCHEDULED, interval, kept_backups};
 use anyhow::{Context, Result, bail};
 use host::date::now;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
+use messages::AdminService;
+use messages::admin::BackupProgress;
+use messages::metadata::WallTime;
+use messages::recovery::RecoveryStatus;
 use metadata::Registrar;
 use metadata::raft::stored_backups;
 use std::path::{Path, PathBuf};
@@ -20,10 +24,6 @@ use std::{fs, io};
 use time::OffsetDateTime;
 use tokio::time::Instant;
 use types::cluster_settings::Setting;
-use types::wire::AdminService;
-use types::wire::admin::BackupProgress;
-use types::wire::metadata::WallTime;
-use types::wire::recovery::RecoveryStatus;
 
 /// Between two looks whether a backup is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -160,11 +160,11 @@ fn remove_oldest(folder: &Path, keep: usize) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use time::macros::datetime;
-    use types::NodeId;
-    use types::wire::recovery::{
+    use messages::recovery::{
         BackupSummary, KeptKeys, KeyFilesState, RecoveryKeyId, ServerBackups,
     };
+    use time::macros::datetime;
+    use types::NodeId;
 
     /// A backup is due by its age, and at once if the recovery key does not reach the ring key in use.
     #[test]

@@ -15,6 +15,9 @@ use host::files::{self, FileAccess};
 use host::metadata_connection::{MEMBERS, connect_metadata};
 use host::server_folder::ServerFolder;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
+use messages::EnrolmentService;
+use messages::certificates::KeyDigest;
+use messages::metadata::MetadataError;
 use metadata::{Replica, raft};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -24,9 +27,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use types::NodeId;
-use types::wire::EnrolmentService;
-use types::wire::certificates::KeyDigest;
-use types::wire::metadata::MetadataError;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

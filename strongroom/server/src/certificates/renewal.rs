@@ -20,13 +20,13 @@ use ca::{CertificateRequest, Credentials, PeerCertificate};
 use futures::future::BoxFuture;
 use host::files;
 use jobs::{Failure, Job, Jobs, Outcome, Schedule, Turn};
+use messages::EnrolmentService;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use types::wire::EnrolmentService;
 use zeroize::Zeroizing;
 
 /// Between two checks.

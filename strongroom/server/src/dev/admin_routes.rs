@@ -8,11 +8,11 @@ use gateway::{ClusterSetup, SetupFuture};
 use host::metadata_connection::{MEMBERS, connect_metadata};
 use host::pem_files::credentials;
 use host::server_folder::ServerFolder;
+use messages::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
+use messages::origin::Origins;
+use messages::{AdminService, LabelNames};
 use std::sync::Arc;
 use types::label_catalogue::LabelEntry;
-use types::wire::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
-use types::wire::origin::Origins;
-use types::wire::{AdminService, LabelNames};
 use types::{ClusterId, NodeId};
 
 pub(super) struct AdminRoutes {

@@ -10,11 +10,11 @@ use crate::disk_folders::configured::ConfiguredFolders;
 use crate::disk_folders::discovery::{StorageIdentity, admit_empty_folders};
 use crate::disk_folders::folders;
 use anyhow::{Context, Result};
+use messages::metadata::MetadataError;
+use messages::{AccountService, AdminService, MetadataService};
 use metadata::{BootstrapError, Replica};
 use std::path::Path;
 use tokio::time::Instant;
-use types::wire::metadata::MetadataError;
-use types::wire::{AccountService, AdminService, MetadataService};
 
 /// If the leader changes meanwhile, this begins again with the new one; each step finds what was done before.
 pub(super) async fn bootstrap(

@@ -46,7 +46,7 @@ pub(super) async fn prepare(
         );
         if has_log {
             history = LogHistory::Exists;
-            let path = home.keys().secrets;
+            let path = home.secrets();
             ensure!(path.exists(), SecretsError::SecretsMissing { path });
         }
         homes.push((NodeId::new(index + 1), home));
@@ -94,7 +94,7 @@ async fn complete(
 
 /// The three servers of an earlier build shared `DIR/root.key`. Each needs its own file, since a destruction replaces it.
 fn inherit_root_key(data: &Path, home: &ServerFolder) -> Result<()> {
-    let keys = home.keys();
+    let keys = root_key::key_files(home);
     if home.certificate().exists() || !keys.secrets.exists() || keys.root.exists() {
         return Ok(());
     }

@@ -20,6 +20,10 @@ use host::files::{self, FileAccess};
 use host::listen_address::{connectable, optional_listen_address};
 use host::server_addresses::ServerAddresses;
 use http_body_util::BodyExt;
+use messages::admin::ServerRole;
+use messages::calls::Call;
+use messages::enrolment_calls;
+use messages::metadata::MetadataError;
 use metadata::replica_supervisor::{ReplicaState, StartReplica};
 use metadata::{Replica, ReplicaSupervisor};
 use rpc::{AddressResolver, StatusCode};
@@ -30,10 +34,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::NodeId;
-use types::wire::admin::ServerRole;
-use types::wire::calls::Call;
-use types::wire::enrolment_calls;
-use types::wire::metadata::MetadataError;
 
 /// How long the election of a leader may take at start. It takes a few seconds, and longer on a busy machine.
 pub(super) const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);

@@ -7,12 +7,12 @@
 use anyhow::{Context, Result, bail};
 use host::accounts::{DEFAULT_TENANT, to_ini};
 use host::files::{self, FileAccess};
+use messages::accounts::{AccessKeySecret, AccountService, NewAccessKey, User};
+use messages::metadata::MetadataError;
 use metadata::MetadataServer;
 use std::fs;
 use std::path::Path;
 use types::Label;
-use types::wire::accounts::{AccessKeySecret, AccountService, NewAccessKey, User};
-use types::wire::metadata::MetadataError;
 use zeroize::Zeroizing;
 
 const ROOT_USER: &str = "root";

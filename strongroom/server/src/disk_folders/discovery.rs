@@ -14,13 +14,13 @@ use crate::disk_folders::mounts;
 use anyhow::{Context, Result, bail};
 use disk::EngineChoice;
 use host::files;
+use messages::UpkeepService;
+use messages::metadata::MetadataError;
+use messages::upkeep::DiskCapacityReport;
 use std::path::{Path, PathBuf};
 use storage_node::DiskFolder;
 use storage_node::stamp::{self, FolderContent, Stamp};
 use types::placement::{Disk, GroupTable};
-use types::wire::UpkeepService;
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::DiskCapacityReport;
 use types::{ClusterId, DiskId, NodeId};
 
 /// The server whose folders these are.

@@ -10,11 +10,11 @@ use gateway::{
 };
 use host::accounts::DEFAULT_TENANT;
 use host::background_task::BackgroundTask;
+use messages::ShardStore;
+use messages::checkup::DiskProbes;
 use rustls::ServerConfig;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use types::wire::ShardStore;
-use types::wire::checkup::DiskProbes;
 
 /// The running part.
 pub(crate) struct GatewayPart {

@@ -7,6 +7,7 @@
 //! Each restore begins a new file (N is the incarnation). The files from before stay.
 
 use host::files::{self, FileAccess};
+use messages::upkeep::SealedAccess;
 use metadata::ArchivedGroupTable;
 use rpc::{AddressBook, AddressResolver};
 use std::error::Error;
@@ -15,7 +16,6 @@ use std::path::{Path, PathBuf};
 use storage_node::upkeep::GroupTableCopyStore;
 use types::ClusterId;
 use types::placement::GroupTable;
-use types::wire::upkeep::SealedAccess;
 
 /// Writes the copy.
 pub(super) struct GroupTableFile {

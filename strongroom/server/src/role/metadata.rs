@@ -32,6 +32,7 @@ use host::pem_files::credentials;
 use host::server_folder::ServerFolder;
 use host::shutdown_signal::ShutdownSignal;
 use host::stdout::write_endpoints;
+use messages::admin::ServerSettings;
 use metadata::BackupFolder;
 use metadata::server_secrets::{KeyFiles, SecretsFile, SecretsOwner, ServerSecrets};
 use metadata::{Pace, RegistrarConfig, Replica, ReplicaConfig, ServerConfig};
@@ -43,7 +44,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use types::cluster_settings::Setting;
-use types::wire::admin::ServerSettings;
 
 /// How often a new server looks whether it is a member.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -350,7 +350,7 @@ fn registrar_config(
 pub fn load_authority(home: &ServerFolder, secrets: &ServerSecrets) -> Result<Authority> {
     let ca = std::fs::read_to_string(home.ca());
     let ca = ca.with_context(|| format!("reading {}", home.ca().display()))?;
-    let key = home.authority_key(secrets)?;
+    let key = root_key::authority_key(home, secrets)?;
     Ok(Authority::with_key(&ca, key.expose())?)
 }
 

@@ -1,11 +1,11 @@
 //! The keys of a metadata server, before they are checked.
 
 use anyhow::{Context, Result};
+use messages::admin::ServerSettings;
+use messages::row_cache::RowEngine;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
-use types::wire::admin::ServerSettings;
-use types::wire::row_cache::RowEngine;
 use types::{HostAddress, Profile};
 
 /// The keys of a metadata server, from its configuration file, the command line or the environment.

@@ -9,6 +9,8 @@ use crate::certificates::renewal;
 use anyhow::{Context, Result, bail, ensure};
 use host::config_file::read_config;
 use host::server_folder::ServerFolder;
+use messages::admin::ServerSettings;
+use messages::row_cache::RowEngine;
 use metadata::ServerConfig;
 use metadata::raft::NodeConfig;
 use metadata::store::RowCacheConfig;
@@ -16,8 +18,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::cluster_settings::MIN_AUDIT_DAYS;
 use types::size::MIB;
-use types::wire::admin::ServerSettings;
-use types::wire::row_cache::RowEngine;
 use types::{ByteCount, HostAddress, NodeId};
 
 /// The checked configuration.

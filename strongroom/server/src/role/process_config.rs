@@ -14,13 +14,13 @@ use host::metadata_connection::{address_book, connect_metadata};
 use host::pem_files::credentials;
 use host::server_addresses::ServerAddresses;
 use jobs::Jobs;
+use messages::UpkeepService;
 use rpc::{AddressResolver, FallbackAddresses};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::placement::GroupTable;
-use types::wire::UpkeepService;
 use types::{ClusterId, HostAddress, NodeId};
 
 /// Between two attempts to reach the metadata servers at start.

@@ -37,6 +37,7 @@ use host::server_addresses::ServerAddresses;
 use host::shutdown_signal::ShutdownSignal;
 use host::stdout::{write_endpoints, write_line};
 use machine::Machine;
+use messages::{ScrubService, ShardStore, UpkeepService};
 use parking_lot::Mutex;
 use rpc::bulk::PoolLimits;
 use rpc::{CallResponse, Request, Service};
@@ -46,7 +47,6 @@ use std::sync::Arc;
 use storage_node::upkeep::UpkeepConfig;
 use storage_node::{ExtraServices, ServeLimits, ShardServer};
 use types::HostAddress;
-use types::wire::{ScrubService, ShardStore, UpkeepService};
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -9,13 +9,13 @@ use anyhow::{Result, bail};
 use disk::EngineChoice;
 use gateway::ClusterSetup;
 use host::background_task::BackgroundTask;
+use messages::{ShardStore, UpkeepService};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use storage_node::upkeep::{BackgroundShardStore, UpkeepConfig, UpkeepWorker};
 use storage_node::{DiskFolder, Node, NodeConfig, VolumeLimits, WatchConfig};
 use types::placement::GroupTable;
-use types::wire::{ShardStore, UpkeepService};
 
 /// The running part.
 pub(crate) struct StoragePart {

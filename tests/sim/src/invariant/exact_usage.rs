@@ -3,12 +3,12 @@
 
 use super::{Holds, Invariant, Rows};
 use crate::chronicle::Entry;
+use messages::usage::Usage;
 use metadata::tables::{
     BUCKET_USAGE, HEADS, KEPT_HEADS, OLD_VERSIONS, TableKey, UPLOAD_BYTES, UPLOADS,
 };
 use std::collections::BTreeSet;
 use types::VersionId;
-use types::wire::usage::Usage;
 
 pub(super) struct ExactUsage;
 

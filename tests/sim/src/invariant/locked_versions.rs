@@ -7,12 +7,12 @@ use super::versions::{clock, touched};
 use super::{Event, Holds, Invariant};
 use crate::chronicle::{Entry, number};
 use crate::clocks::Clocks;
+use messages::metadata::{LegalHold, RetentionMode};
 use metadata::command::{Command, NamespaceCommand};
 use metadata::tables::{LockRow, RetentionRow};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::SessionId;
-use types::wire::metadata::{LegalHold, RetentionMode};
 
 /// By how many milliseconds clocks may differ that count as equal.
 const SKEW_MS: u64 = 12_000;

@@ -2,6 +2,7 @@
 
 use super::Rows;
 use crate::chronicle::Entry;
+use messages::upkeep::{DeleteTask, RunSlot};
 use metadata::tables::{
     BLOBS, BlobRowLocation, GROUP_RUNS, GROUPS, GroupRunRow, KeptVersion, LEASES, OLD_VERSIONS,
     QUEUED_RUNS, REPAIRS, SHARD_DELETIONS, TableKey,
@@ -9,7 +10,6 @@ use metadata::tables::{
 use types::block::SEGMENT_BYTES;
 use types::placement::{Group, Slot};
 use types::profile::Profile;
-use types::wire::upkeep::{DeleteTask, RunSlot};
 use types::{ChunkId, DiskId, GroupId, ShardKey};
 
 /// A shard that should exist.

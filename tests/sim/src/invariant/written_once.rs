@@ -5,10 +5,10 @@
 use super::shards::{run_of, trailing};
 use super::{Event, Holds, Invariant};
 use crate::chronicle::{Entry, number};
+use messages::metadata::WrittenRun;
 use metadata::command::{Command, NamespaceCommand, RecodeCommand};
 use metadata::tables::{GROUP_RUNS, LEASES, TableKey};
 use std::collections::BTreeMap;
-use types::wire::metadata::WrittenRun;
 use types::{ChunkId, GroupId};
 
 #[derive(Default)]

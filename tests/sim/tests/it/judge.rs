@@ -1,7 +1,7 @@
 //! The judge, with histories whose verdict is known.
 
+use messages::metadata::Versioning;
 use strongroom_sim::{Did, Listed, Operation, linearizable};
-use types::wire::metadata::Versioning;
 
 fn at(did: Did, called: u64, answered: u64) -> Operation {
     let answered = Some(answered);

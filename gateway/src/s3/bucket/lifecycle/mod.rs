@@ -9,10 +9,10 @@ mod writer;
 
 use crate::s3::protocol::document::{Document, write_document};
 use draft::RuleDrafts;
+use messages::metadata::MAX_SETTING_BYTES;
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::StorageClass;
 use types::lifecycle::LifecycleRules;
-use types::wire::metadata::MAX_SETTING_BYTES;
 use writer::write_rule;
 
 /// Checks a document. Returns the form in which it is stored.

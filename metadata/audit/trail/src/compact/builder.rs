@@ -5,11 +5,11 @@ use super::segment::{Posting, summarize};
 use super::{CompactFile, FileSummary, FrameType, columns, padded, parsed};
 use crate::chain::TrailFrame;
 use disk::{BLOCK, Buffer};
+use messages::trail::TrailHead;
 use metadata_raft::blocking::BlockingMode;
 use metadata_raft::frame_file::{FrameError, FrameFile};
 use std::io;
 use std::sync::Arc;
-use types::wire::trail::TrailHead;
 use types::{ByteOffset, codec};
 
 /// Bytes of frames at which a segment ends. A report expands a whole segment for one record.

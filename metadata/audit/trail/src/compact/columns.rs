@@ -10,10 +10,10 @@
 
 use super::fields::{Cut, RecordFields, VALUE_FIELDS, VERSION_BYTES, value_length};
 use crate::chain::{MAX_HANDOVERS, TrailFrame};
+use messages::trail::TrailHead;
 use miniz_oxide::deflate::compress_to_vec;
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
 use std::collections::HashMap;
-use types::wire::trail::TrailHead;
 
 /// The columns of a requester. Those of [`VALUE_FIELDS`] follow.
 const TEMPLATES: usize = 0;

@@ -11,10 +11,10 @@
 use super::segment::{Posting, SegmentSummary};
 use super::terms::{self, Term};
 use super::{CompactFile, FrameType};
+use messages::trail::AuditFilter;
 use metadata_raft::frame_file::FrameError;
 use std::collections::BTreeSet;
 use types::Label;
-use types::wire::trail::AuditFilter;
 
 pub(super) const PAGE_ENTRIES: usize = 1000;
 

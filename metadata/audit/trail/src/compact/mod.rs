@@ -25,13 +25,13 @@ pub(super) use segment::{Recorder, SegmentSummary};
 
 use super::chain::TrailFrame;
 use disk::BLOCK;
+use messages::metadata::WallTime;
 use metadata_raft::blocking::BlockingMode;
 use metadata_raft::frame_file::{FRAME_HEAD, FrameError, FrameFile};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
 use types::block::SEAL_OVERHEAD;
-use types::wire::metadata::WallTime;
 use types::{ByteCount, ByteOffset, codec};
 
 /// The first byte of a frame of the file.

@@ -3,12 +3,12 @@
 use super::fields::requester;
 use super::terms::{self, Term};
 use crate::chain::TrailFrame;
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap, HashSet};
-use types::wire::metadata::WallTime;
-use types::wire::trail::{
+use messages::metadata::WallTime;
+use messages::trail::{
     AuditKind, AuditRecord, Handover, HandoverPart, Landmark, TrailPiece, TrailSpan,
 };
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use types::{Label, NodeId, codec};
 
 /// A trail that was handed on more often has no outline, because the codec limits how deep values are nested.

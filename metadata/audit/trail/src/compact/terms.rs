@@ -3,7 +3,7 @@
 //! What always holds: if `AuditFilter::wants` a record, the record has a term of each of the filter's conditions. Stored
 //! indexes depend on the terms of a record, so other terms need another kind of file.
 
-use types::wire::trail::{AuditFilter, AuditRecord};
+use messages::trail::{AuditFilter, AuditRecord};
 
 /// The beginning of a hash. Two terms may have the same one, which costs a needless read.
 pub(super) type Term = u32;

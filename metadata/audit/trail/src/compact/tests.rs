@@ -5,7 +5,7 @@ use crate::files::{TrailFile, file_name};
 use crate::samples::*;
 use disk::sim::SimDisk;
 use disk::{Buffer, DiskIo};
-use types::wire::trail::{
+use messages::trail::{
     AuditFilter, AuditRecord, Handover, HandoverPart, TrailHead, TrailPiece, WantedRecords,
 };
 use types::{Label, NodeId};

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use disk::BLOCK;
 use disk::sim::SimDisk;
 use futures::FutureExt;
+use messages::trail::{AuditFilter, TrailPiece, WantedRecords};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::future::ready;
 use types::ByteCount;
-use types::wire::trail::{AuditFilter, TrailPiece, WantedRecords};
 
 const FIRST: &str = "server-1/trail-00000001";
 

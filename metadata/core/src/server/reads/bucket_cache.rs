@@ -10,6 +10,7 @@
 use crate::errors::{missing_key, report_damaged};
 use crate::keyring::{BucketKey, Keyring};
 use crate::server::Core;
+use messages::metadata::{Bucket, DatasetIdentity, MetadataError};
 use metadata_state::feature_level;
 use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::datasets::shown_bucket;
@@ -20,7 +21,6 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 use types::name::BucketName;
-use types::wire::metadata::{Bucket, DatasetIdentity, MetadataError};
 use types::{BucketId, Label, codec};
 
 /// Buckets whose names are remembered. Then all are forgotten, and read again.

@@ -17,6 +17,7 @@ pub use load::ReadLoad;
 use super::Core;
 use crate::errors::unavailable;
 use disk_waits::DiskWaits;
+use messages::metadata::{BucketFence, MetadataError};
 use metadata_state::queries::buckets::is_outdated;
 use metadata_state::store::{Store, StoreError};
 use std::sync::Arc;
@@ -24,7 +25,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, oneshot};
 use types::BucketId;
-use types::wire::metadata::{BucketFence, MetadataError};
 
 /// Threads for lookups, and as many for all other reads. A flash disk needs about so many requests to be busy.
 const THREADS: usize = 64;

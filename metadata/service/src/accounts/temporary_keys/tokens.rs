@@ -6,6 +6,8 @@ use crate::accounts::users::cluster;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::accounts::AccessKeySecret;
+use messages::metadata::MetadataError;
 use metadata_core::keyring::KeyError;
 use metadata_state::command::ClusterCommand;
 use metadata_state::queries::token_keys::{due_version, newest_key, valid_key};
@@ -15,8 +17,6 @@ use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use types::codec;
 use types::secret::OutsideKey;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::metadata::MetadataError;
 
 /// Makes a token key, if the ring key in use has none yet.
 #[derive(Default)]

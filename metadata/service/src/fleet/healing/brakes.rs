@@ -7,13 +7,13 @@ use super::outages::Outages;
 use crate::fleet::disk_reports::MoveGoals;
 use crate::fleet::disk_space::DiskSpace;
 use crate::fleet::placement_index::PlacementIndex;
+use messages::healing::HealingState;
 use metadata_state::placement::racks::Rack;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::id::{DiskId, NodeId};
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::healing::HealingState;
 
 /// Nothing is healed while more than one in this many disks is away. Disks do not die together like that: a switch or
 /// a power supply has failed, and the disks will be back.

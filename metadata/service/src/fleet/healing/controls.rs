@@ -3,6 +3,10 @@
 
 use super::outages::Outages;
 use crate::fleet::Fleet;
+use messages::healing::{
+    MAINTENANCE_SECONDS, MAX_MAINTENANCES, MIN_REPAIR_LIMIT, MaintenanceScope,
+};
+use messages::metadata::MetadataError;
 use metadata_state::command::{ClusterCommand, Command, HealingCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
@@ -12,10 +16,6 @@ use metadata_state::tables::NODES;
 use types::ByteCount;
 use types::id::DiskId;
 use types::size::GIB;
-use types::wire::healing::{
-    MAINTENANCE_SECONDS, MAX_MAINTENANCES, MIN_REPAIR_LIMIT, MaintenanceScope,
-};
-use types::wire::metadata::MetadataError;
 
 /// One new disk rebuilds less than this within minutes, or some hours under load.
 const TOO_MUCH_FOR_ONE_DISK: u64 = 256 * GIB;

@@ -9,6 +9,8 @@ use super::outages::{Maintenances, Outages};
 use crate::fleet::Fleet;
 use crate::fleet::disk_space::DiskSpace;
 use crate::fleet::placement_index::PlacementIndex;
+use messages::checkup::{Flapping, FlappingRemedy, Part};
+use messages::metadata::MetadataError;
 use metadata_raft::time::millis;
 use metadata_state::apply::MAX_ABSENCES;
 use metadata_state::command::HealingCommand;
@@ -19,8 +21,6 @@ use tokio::time::Instant;
 use types::id::{DiskId, NodeId};
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::checkup::{Flapping, FlappingRemedy, Part};
-use types::wire::metadata::MetadataError;
 
 impl Fleet {
     /// The parts that flap, except those in maintenance.

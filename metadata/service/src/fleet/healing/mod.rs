@@ -28,6 +28,8 @@ mod status;
 use super::Fleet;
 use super::disk_reports::{DiskReports, MoveGoals};
 use super::placement_index::PlacementIndex;
+use messages::healing::HealingState;
+use messages::metadata::MetadataError;
 use metadata_state::apply::MAX_ABSENCES;
 use metadata_state::command::{ClusterCommand, HealingCommand};
 use metadata_state::placement::move_planner::SlotLayout;
@@ -39,8 +41,6 @@ use tokio::time::Instant;
 use types::cluster_settings::Setting;
 use types::id::{DiskId, GroupId};
 use types::placement::Group;
-use types::wire::healing::HealingState;
-use types::wire::metadata::MetadataError;
 
 pub(crate) use brakes::MAX_FILL_PERCENT;
 pub(crate) use outages::Maintenances;

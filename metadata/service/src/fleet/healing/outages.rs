@@ -1,6 +1,8 @@
 //! The rows that healing goes by. Reading them costs a few rows, and some more for each absent disk.
 
 use crate::fleet::placement_index::PlacementIndex;
+use messages::checkup::Part;
+use messages::healing::{Maintenance, MaintenanceScope, RepairPace};
 use metadata_state::feature_level;
 use metadata_state::placement::racks::{Rack, Racks};
 use metadata_state::queries::time::cluster_time_ms;
@@ -11,8 +13,6 @@ use metadata_state::tables::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::id::{DiskId, NodeId};
-use types::wire::checkup::Part;
-use types::wire::healing::{Maintenance, MaintenanceScope, RepairPace};
 
 /// What is away, and what operators have set, at one moment.
 #[derive(Debug, Default)]

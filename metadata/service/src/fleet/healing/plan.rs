@@ -4,13 +4,13 @@
 
 use super::brakes::Verdicts;
 use crate::fleet::disk_space::KeptSlot;
+use messages::healing::HealingState;
 use metadata_state::placement::move_planner::{PlannedMove, SlotLayout};
 use metadata_state::placement::target_disks::choose_targets;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use types::id::{DiskId, GroupId};
 use types::placement::{Group, Slot, SlotMove};
 use types::profile::{DiskClass, Profile};
-use types::wire::healing::HealingState;
 
 /// Slots that healing moves to one disk at the same time. The disk need not wait for the leader between them.
 const MAX_INCOMING_PER_DISK: usize = 8;

@@ -8,16 +8,16 @@ use crate::fleet::disk_reports::MoveGoals;
 use crate::fleet::disk_space::{DiskSpace, mean_slot_bytes};
 use crate::fleet::placement_index::PlacementIndex;
 use crate::fleet::tasks::bounded;
+use messages::healing::{
+    AwayDisk, DiskProgress, HealingState, HealingStatus, Progress, RepairOrders,
+};
+use messages::metadata::MetadataError;
+use messages::upkeep::RepairBacklog;
 use metadata_state::store::Store;
 use metadata_state::tables::REPAIR_PACE;
 use std::collections::{BTreeMap, BTreeSet};
 use types::ByteCount;
 use types::id::DiskId;
-use types::wire::healing::{
-    AwayDisk, DiskProgress, HealingState, HealingStatus, Progress, RepairOrders,
-};
-use types::wire::metadata::MetadataError;
-use types::wire::upkeep::RepairBacklog;
 
 impl Fleet {
     pub(crate) async fn note_progress(

@@ -3,12 +3,12 @@
 //! A storage server can only compare its own disks. The leader also finds the only disk of a server, and a server whose
 //! disks are all slow.
 
+use messages::trouble::{DiskWriteTime, Symptom, Trouble};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::DiskId;
 use types::placement::Disk;
-use types::wire::trouble::{DiskWriteTime, Symptom, Trouble};
 
 /// A report counts for this long.
 const FRESH_FOR: Duration = Duration::from_secs(6);

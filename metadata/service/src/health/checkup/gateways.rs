@@ -4,11 +4,11 @@
 //! asks again afterwards. So a gateway that has just died is never taken for working, however fresh its last probe is.
 
 use crate::fleet::absence::{Absence, absence_between};
+use messages::checkup::{GatewayCheck, GatewayState, ProbeOutcome, ProbeReport};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::NodeId;
-use types::wire::checkup::{GatewayCheck, GatewayState, ProbeOutcome, ProbeReport};
 
 /// An open question is answered after this long in any case.
 pub(super) const QUESTION_LASTS: Duration = Duration::from_secs(2);

@@ -2,6 +2,9 @@
 
 use crate::health::Health;
 use futures::future::join_all;
+use messages::admin::{MetadataMember, ServerRole};
+use messages::jobs::{JobRecord, ServerJobs};
+use messages::metadata::MetadataError;
 use metadata_core::peer_calls::JOBS_PATH;
 use metadata_raft::RaftNode;
 use metadata_state::store::Store;
@@ -9,9 +12,6 @@ use metadata_state::tables::NODES;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::admin::{MetadataMember, ServerRole};
-use types::wire::jobs::{JobRecord, ServerJobs};
-use types::wire::metadata::MetadataError;
 use types::{NodeId, codec};
 
 /// Servers report each second.
@@ -106,7 +106,7 @@ impl Health {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::jobs::{JobState, MAX_TEXT_BYTES};
+    use messages::jobs::{JobState, MAX_TEXT_BYTES};
 
     /// A server cannot fill the leader's memory, and what it said before it went silent is not shown as current.
     #[test]

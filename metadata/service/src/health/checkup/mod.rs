@@ -22,6 +22,10 @@ mod vitals;
 use super::Health;
 use crate::fleet::healing::Maintenances;
 use gateways::ExpectedGateway;
+use messages::admin::ServerRole;
+use messages::checkup::{Checkup, GatewayCheck, Part, ProbeReport, ReplicaCheck};
+use messages::jobs::ServerJobs;
+use messages::metadata::MetadataError;
 use metadata_state::apply::SESSION_TTL_MS;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
@@ -31,10 +35,6 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use types::NodeId;
-use types::wire::admin::ServerRole;
-use types::wire::checkup::{Checkup, GatewayCheck, Part, ProbeReport, ReplicaCheck};
-use types::wire::jobs::ServerJobs;
-use types::wire::metadata::MetadataError;
 
 /// How long gateways have for a probe, and replicas to catch up, before the checkup says what it knows.
 const CHECKUP_TIMEOUT: Duration = Duration::from_secs(3);

@@ -6,14 +6,14 @@ use crate::fleet::disks_of_servers::disks_of_removed_servers;
 use crate::fleet::healing::Maintenances;
 use crate::fleet::placement_index::PlacementIndex;
 use crate::health::Health;
+use messages::checkup::{Checkup, GatewayState, ReplicaProgress};
+use messages::metadata::MetadataError;
+use messages::stopping::{StopAnswer, StopHarm, StopObstacle, StopQuestion};
 use metadata_state::placement::disk_weights::is_fallback;
 use metadata_state::store::Store;
 use metadata_state::tables::NODES;
 use std::collections::BTreeSet;
 use types::placement::{Disk, Group};
-use types::wire::checkup::{Checkup, GatewayState, ReplicaProgress};
-use types::wire::metadata::MetadataError;
-use types::wire::stopping::{StopAnswer, StopHarm, StopObstacle, StopQuestion};
 use types::{DiskId, NodeId, Profile};
 
 /// The age of the probes that the answer goes by.
@@ -222,11 +222,11 @@ fn count(group: &Group, disks: &BTreeSet<DiskId>) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::checkup::{GatewayCheck, ReplicaCheck};
     use metadata_state::placement::group_planner;
     use types::GroupId;
     use types::placement::{Epoch, GroupMember};
     use types::profile::DiskClass;
-    use types::wire::checkup::{GatewayCheck, ReplicaCheck};
 
     /// The servers 1 to 6 have a disk of their number each, in one group of 4+2. 11, 12 and 13 vote, 21 and 22 are
     /// gateways. `!` marks what is unavoidable.

@@ -4,12 +4,12 @@
 //! A link counts as cut only if its far end was known to run meanwhile: a server that is down is no trouble of a link, and
 //! other findings name it.
 
+use messages::trouble::{Complaint, Symptom, Trouble, Vitals};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::NodeId;
-use types::wire::trouble::{Complaint, Symptom, Trouble, Vitals};
 
 /// A report counts for this long.
 const FRESH_FOR: Duration = Duration::from_secs(6);

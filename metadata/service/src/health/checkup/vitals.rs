@@ -2,14 +2,14 @@
 
 use super::troubles::Reporter;
 use crate::health::Health;
+use messages::admin::ServerRole;
+use messages::metadata::MetadataError;
+use messages::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
 use metadata_raft::RaftNode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::admin::ServerRole;
-use types::wire::metadata::MetadataError;
-use types::wire::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
 use types::{DiskId, NodeId};
 
 /// A disk reports every five seconds. Gateways are asked about it well before it counts as absent.

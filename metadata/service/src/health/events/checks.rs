@@ -1,12 +1,12 @@
 //! The events for gateways, for parts that flap, and for what is half broken. This module does no I/O.
 
 use super::transitions::Observation;
+use messages::checkup::{Flapping, GatewayCheck, GatewayState, Part};
+use messages::events::EventKind::{Failure, Recovery};
+use messages::trouble::Trouble;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::NodeId;
-use types::wire::checkup::{Flapping, GatewayCheck, GatewayState, Part};
-use types::wire::events::EventKind::{Failure, Recovery};
-use types::wire::trouble::Trouble;
 
 /// A restart of a gateway takes less.
 const GATEWAY_SETTLES: Duration = Duration::from_secs(14);

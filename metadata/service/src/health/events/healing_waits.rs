@@ -1,8 +1,8 @@
 //! The event for healing that waits, and for its end. This module does no I/O.
 
 use super::transitions::Observation;
-use types::wire::events::EventKind::{self, Action, Failure, Recovery};
-use types::wire::healing::{AwayDisk, HealingState};
+use messages::events::EventKind::{self, Action, Failure, Recovery};
+use messages::healing::{AwayDisk, HealingState};
 
 pub(super) const SUBJECT: &str = "healing";
 

@@ -2,13 +2,13 @@
 
 use super::healing_waits;
 use super::transitions::Observation;
+use messages::admin::MetadataMember;
+use messages::events::Event;
+use messages::events::EventKind::{Action, Failure, Recovery};
+use messages::redundancy::Redundancy;
+use messages::upkeep::ClusterHealth;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::wire::admin::MetadataMember;
-use types::wire::events::Event;
-use types::wire::events::EventKind::{Action, Failure, Recovery};
-use types::wire::redundancy::Redundancy;
-use types::wire::upkeep::ClusterHealth;
 use types::{DiskId, NodeId};
 
 /// The disks of a server that starts open one after the other.

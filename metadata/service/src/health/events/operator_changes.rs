@@ -2,12 +2,12 @@
 
 use crate::health::Health;
 use ca::{Identity, Role};
+use messages::events::Event;
+use messages::service::CallSpec;
+use messages::trail::{AuditKind, AuditRecord, plain_words};
+use messages::{account_calls, admin_calls, approval_calls, destruction_calls, enrolment_calls};
 use metadata_audit::{audit_kind, command_outcome};
 use types::LabelCatalogue;
-use types::wire::events::Event;
-use types::wire::service::CallSpec;
-use types::wire::trail::{AuditKind, AuditRecord, plain_words};
-use types::wire::{account_calls, admin_calls, approval_calls, destruction_calls, enrolment_calls};
 
 /// The audit treats these calls as commands, but the cluster stays as it is.
 const NO_CHANGES: [&str; 3] = [
@@ -83,13 +83,16 @@ fn rewrite_texts(arguments: &str, keep: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::certificates::CertificateRole;
+    use messages::metadata::MetadataError;
+    use messages::{all_calls, find_call};
     use types::codec;
-    use types::wire::certificates::CertificateRole;
-    use types::wire::metadata::MetadataError;
-    use types::wire::{all_calls, find_call};
 
     fn golden(call: &CallSpec) -> Vec<u8> {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../types/tests/golden/call");
+        let folder = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../messages/tests/golden/call"
+        );
         std::fs::read(format!("{folder}{}.mp", call.path)).unwrap()
     }
 

@@ -3,10 +3,10 @@
 //! A subject that is not in its normal state has a row, which is written together with the event. So a new leader
 //! neither repeats a failure nor misses its end. This module does no I/O.
 
+use messages::events::{Event, EventKind};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::events::{Event, EventKind};
 
 /// The state of one subject, such as `disk4`.
 #[derive(Debug)]

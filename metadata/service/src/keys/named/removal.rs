@@ -6,6 +6,7 @@
 use super::{buckets_of, page, propose};
 use crate::keys::Keys;
 use jobs::Outcome;
+use messages::metadata::MetadataError;
 use metadata_state::command::NamedKeyCommand;
 use metadata_state::queries::versions::VersionCursor;
 use metadata_state::store::{Store, StoreError};
@@ -15,7 +16,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::lifecycle::DAY_MS;
-use types::wire::metadata::MetadataError;
 
 /// How long an operator's request searches. What it does not reach, the leader finds later.
 const REQUEST_BUDGET: Duration = Duration::from_secs(2);

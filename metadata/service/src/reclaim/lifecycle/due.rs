@@ -1,5 +1,7 @@
 //! Which walk over a bucket is due.
 
+use messages::metadata::WallTime;
+use messages::usage::WalkProgress;
 use metadata_state::feature_level;
 use metadata_state::queries::expiry::ExpiryPosition;
 use metadata_state::queries::recoding::has_room;
@@ -11,8 +13,6 @@ use metadata_state::tables::{
 };
 use types::id::BucketId;
 use types::lifecycle::DAY_MS;
-use types::wire::metadata::WallTime;
-use types::wire::usage::WalkProgress;
 
 /// When the walks of a day begin, after midnight.
 const STARTS_MS: u64 = 2 * DAY_MS / 24;

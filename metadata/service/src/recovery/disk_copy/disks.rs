@@ -4,6 +4,7 @@ use super::placement::DiskMap;
 use bytes::Bytes;
 use ca::{Credentials, Identity, Role};
 use futures::{StreamExt, stream};
+use messages::disk_copy::{self, CopyAnswer, CopyCall, CopyError, CopyFileName, MAX_MESSAGE_BYTES};
 use parking_lot::Mutex;
 use rpc::bulk::{BulkRequest, ConnectionPool, PoolLimits};
 use rpc::{AddressBook, Method, StatusCode};
@@ -12,9 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use types::wire::disk_copy::{
-    self, CopyAnswer, CopyCall, CopyError, CopyFileName, MAX_MESSAGE_BYTES,
-};
 use types::{ClusterId, DiskId, HostAddress, NodeId, codec};
 
 /// How many disks are called at once.

@@ -5,13 +5,13 @@
 
 use bytes::Bytes;
 use ca::{Credentials, Role, TextSignature};
+use messages::disk_copy::{CopyEpoch, CopyFileName};
+use messages::metadata::WallTime;
+use messages::recovery::RecoveryKeyId;
 use metadata_raft::{LogEntries, LogPosition};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
-use types::wire::disk_copy::{CopyEpoch, CopyFileName};
-use types::wire::metadata::WallTime;
-use types::wire::recovery::RecoveryKeyId;
 use types::{ClusterId, DiskId, codec};
 
 /// Keeps the signature of an anchor apart from those of receipts and lists.
@@ -151,8 +151,8 @@ impl Catalogue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use messages::disk_copy::CopyFileKind;
     use serde::de::DeserializeOwned;
-    use types::wire::disk_copy::CopyFileKind;
 
     fn check<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(name: &str, value: &T) {
         let stored = golden::check(env!("CARGO_MANIFEST_DIR"), name, &codec::encode(value));

@@ -8,6 +8,9 @@ use crate::recovery::Recovery;
 use crate::recovery::config::RegistrarConfig;
 use bytes::Bytes;
 use ca::Credentials;
+use messages::disk_copy::{CopyEpoch, CopyFileKind, CopyFileName};
+use messages::metadata::WallTime;
+use messages::recovery::RecoveryPublicKey;
 use metadata_core::Core;
 use metadata_raft::{BlockPurpose, BlockSealer, LogPosition, RaftNode, applied_position};
 use metadata_state::feature_level;
@@ -22,9 +25,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
-use types::wire::disk_copy::{CopyEpoch, CopyFileKind, CopyFileName};
-use types::wire::metadata::WallTime;
-use types::wire::recovery::RecoveryPublicKey;
 
 /// Between two looks whether this server leads, and what the cluster wants.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -309,7 +309,7 @@ async fn read_facts(
     facts.ok_or_else(|| "there is no recovery key".to_owned())
 }
 
-fn record_metrics(progress: Option<types::wire::disk_copy::DiskCopyProgress>) {
+fn record_metrics(progress: Option<messages::disk_copy::DiskCopyProgress>) {
     let progress = progress.unwrap_or_default();
     metrics::gauge!("strongroom_metadata_disk_copy_behind_seconds")
         .set(Duration::from_millis(progress.behind_ms).as_secs_f64());

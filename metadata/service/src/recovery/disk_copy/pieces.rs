@@ -35,7 +35,7 @@ pub(super) fn is_snapshot_due(pieces: &[Piece], snapshot_entry: u64, lacking: u6
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::disk_copy::{CopyEpoch, CopyFileKind, CopyFileName};
+    use messages::disk_copy::{CopyEpoch, CopyFileKind, CopyFileName};
 
     fn piece(first: u64, last: u64, bytes: u64) -> Piece {
         let (incarnation, entry) = (0, 1);

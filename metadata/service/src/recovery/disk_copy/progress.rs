@@ -2,6 +2,8 @@
 //! status.
 
 use crate::recovery::Recovery;
+use messages::disk_copy::{DiskCopyProgress, DiskCopyStatus};
+use messages::metadata::WallTime;
 use metadata_core::KnownSettings;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::RECOVERY;
@@ -10,8 +12,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 use types::DiskId;
 use types::cluster_settings::Setting;
-use types::wire::disk_copy::{DiskCopyProgress, DiskCopyStatus};
-use types::wire::metadata::WallTime;
 
 const OUT_OF_SPACE: &str = "the disks are full. Delete objects, or add disks: deleted data is reclaimed without waiting for the copy";
 

@@ -6,14 +6,14 @@
 //! names. If a newer state may be on disks that are missing, the result says so.
 
 use super::format::{Anchor, Catalogue, Tip};
+use messages::disk_copy::{CopyFileKind, CopyFileName};
+use messages::metadata::WallTime;
+use messages::recovery::RecoveryKeyId;
 use metadata_core::ClusterKeys;
 use metadata_raft::{BackupBuilder, BackupError, BlockPurpose, BlockSealer, LogPosition};
 use seal::RingKey;
 use seal::recovery::RecoveryKey;
 use std::collections::{BTreeMap, BTreeSet};
-use types::wire::disk_copy::{CopyFileKind, CopyFileName};
-use types::wire::metadata::WallTime;
-use types::wire::recovery::RecoveryKeyId;
 use types::{ClusterId, DiskId, codec};
 use zeroize::Zeroizing;
 

@@ -4,6 +4,7 @@ use super::disks::holders;
 use super::format::{Catalogue, CataloguedFile, Tip};
 use super::keeper::{CopiedSnapshot, CopyContent, Facts, Keeper};
 use super::pieces::is_snapshot_due;
+use messages::disk_copy::{CopyFileKind, CopyFileName};
 use metadata_raft::{BlockPurpose, SNAPSHOT_FILE, SnapshotExport};
 use metadata_state::store::describe;
 use seal::RingKey;
@@ -11,7 +12,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use types::codec;
-use types::wire::disk_copy::{CopyFileKind, CopyFileName};
 
 /// The files of rows that are on the disks, for a snapshot that is not complete there yet.
 #[derive(Default)]

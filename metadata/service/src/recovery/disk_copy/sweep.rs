@@ -7,12 +7,12 @@ use super::keeper::{CopyContent, Keeper, WrittenAnchor};
 use super::placement::DiskMap;
 use super::snapshots::SentFiles;
 use futures::{StreamExt, stream};
+use messages::disk_copy::{CURRENT_WITHIN_MS, CopyCall, CopyError, CopyFileName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::DiskId;
 use types::cluster_settings::Setting;
-use types::wire::disk_copy::{CURRENT_WITHIN_MS, CopyCall, CopyError, CopyFileName};
 
 /// Between two looks at the disks of the cluster and at the snapshot.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

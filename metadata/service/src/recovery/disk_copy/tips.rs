@@ -9,11 +9,11 @@ use super::keeper::{CopiedSnapshot, CopyContent, CopyState, Facts, Keeper, Writt
 use super::pieces::{TIP_BYTES, kept_pieces};
 use super::placement::DiskMap;
 use bytes::Bytes;
+use messages::disk_copy::{CopyFileKind, CopyFileName};
 use metadata_raft::{BlockPurpose, LogEntries, LogPosition};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use types::wire::disk_copy::{CopyFileKind, CopyFileName};
 use types::{DiskId, codec};
 
 /// Between two tips, unless the copy is behind.

@@ -1,8 +1,8 @@
 //! How weights and ceilings are divided among gateways. Pure functions.
 
+use messages::shares::{Measures, TrafficCounts};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::wire::shares::{Measures, TrafficCounts};
 use types::{NodeId, TenantId};
 
 /// A gateway that was not held back gets this much more than it has used, so that its use can grow.

@@ -4,12 +4,12 @@ use super::division::{
     Credit, Waiter, at_least_one, catch_up, demand, divide, evenly, gateway_weights,
 };
 use super::people::People;
+use messages::shares::{
+    Allotment, Allotments, Measure, Measures, ShareHolder, ShareRule, UserAllotment, UserReport,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::shares::{
-    Allotment, Allotments, Measure, Measures, ShareHolder, ShareRule, UserAllotment, UserReport,
-};
 use types::{NodeId, TenantId};
 
 /// How long a user counts as active, or as waiting, after a gateway has said so. This smooths the weights.

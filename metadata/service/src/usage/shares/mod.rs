@@ -16,6 +16,12 @@ mod traffic;
 
 use super::Usage;
 use ledger::{Ledger, RuledReport};
+use messages::accounts::is_user_name;
+use messages::metadata::MetadataError;
+use messages::shares::{
+    Allotments, MAX_REPORTED_PEOPLE, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, ShareChange,
+    ShareHolder, ShareOverview, ShareRule, TrafficRow, UserReport, is_job_name, is_person_name,
+};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, Command};
 use metadata_state::feature_level;
@@ -26,12 +32,6 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use traffic::Traffic;
 use types::NodeId;
-use types::wire::accounts::is_user_name;
-use types::wire::metadata::MetadataError;
-use types::wire::shares::{
-    Allotments, MAX_REPORTED_PEOPLE, MAX_REPORTED_ROWS, MAX_REPORTED_USERS, ShareChange,
-    ShareHolder, ShareOverview, ShareRule, TrafficRow, UserReport, is_job_name, is_person_name,
-};
 
 /// The most rows of an overview. The names of each are looked up.
 const MAX_SHOWN_ROWS: u32 = 2000;

@@ -4,10 +4,10 @@
 //! gets the sum. So a person gains nothing by using more gateways.
 
 use super::division::{at_least_one, demand, divide, evenly};
+use messages::shares::{Allotment, Measure, Measures, PersonReport, UserReport};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 use types::NodeId;
-use types::wire::shares::{Allotment, Measure, Measures, PersonReport, UserReport};
 
 /// By name. Empty unless a gateway has reported people.
 #[derive(Default)]

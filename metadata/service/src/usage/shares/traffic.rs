@@ -1,14 +1,14 @@
 //! Who uses what: the gateways' reports, added up for each user, job and bucket, and for each person. No I/O, and no clock.
 
+use messages::metadata::WallTime;
+use messages::shares::{
+    Measures, PersonReport, PersonTraffic, RECENT, REPORT_INTERVAL, ReportedRow, ShareHolder,
+    TrafficCounts, TrafficRow, UserReport,
+};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::time::Instant;
-use types::wire::metadata::WallTime;
-use types::wire::shares::{
-    Measures, PersonReport, PersonTraffic, RECENT, REPORT_INTERVAL, ReportedRow, ShareHolder,
-    TrafficCounts, TrafficRow, UserReport,
-};
 use types::{BucketId, TenantId};
 
 /// How long an idle row is kept, so that Prometheus gets its last counts.

@@ -3,18 +3,18 @@
 use super::{gateway, gateway_over, open, reasons};
 use crate::fixture::{Machine, bucket_name, key};
 use crate::service::Gateway;
+use messages::labels::Relabel;
+use messages::metadata::{
+    BucketSetting, Dataset, DeleteBucket, DropDataset, LookupRange, MAX_SETTING_BYTES,
+    MetadataError, NameDataset, SetObjectAcl,
+};
+use messages::{MetadataService, UsageService};
 use metadata_state::restore::noted_buckets::MAX_DOCUMENT_BYTES;
 use strongroom_metadata::command::{NamespaceCommand, RaiseLevel};
 use strongroom_metadata::tables::{BUCKET_CHANGES, LIFECYCLES};
 use strongroom_metadata::{
     AccessList, BucketChange, ClosedBecause, Command, Refusal, Reply, UnknownChanges,
 };
-use types::wire::labels::Relabel;
-use types::wire::metadata::{
-    BucketSetting, Dataset, DeleteBucket, DropDataset, LookupRange, MAX_SETTING_BYTES,
-    MetadataError, NameDataset, SetObjectAcl,
-};
-use types::wire::{MetadataService, UsageService};
 use types::{Label, codec};
 
 const SETTINGS: [BucketSetting; 7] = [

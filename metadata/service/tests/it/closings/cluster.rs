@@ -3,6 +3,16 @@
 use super::{gateway, reasons};
 use crate::fixture::OverMemoryLog;
 use crate::service::Gateway;
+use messages::AccountService;
+use messages::UsageService;
+use messages::accounts::{AccessKeyState, NewAccessKey};
+use messages::certificates::{CertificateRole, KeyDigest};
+use messages::metadata::WallTime;
+use messages::named_keys::{NamedKeyChange, NamedKeyState, NewNamedKey};
+use messages::policies::{PolicyChange, PolicyHolder};
+use messages::recovery::RecoveryPublicKey;
+use messages::roles::{FoundSession, NewSession, SessionOrigin};
+use messages::shares::{ShareChange, ShareHolder};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_metadata::command::{CertificateCommand, CertificateEvidence, ClusterCommand};
@@ -10,16 +20,6 @@ use strongroom_metadata::tables::{
     CERTIFICATE_TRUST, NAMED_KEYS, NamedKeyRow, POLICIES, RECOVERY, RecoveryRow,
 };
 use strongroom_metadata::{AccessSource, ClosedBecause, Reply, UnknownChanges};
-use types::wire::AccountService;
-use types::wire::UsageService;
-use types::wire::accounts::{AccessKeyState, NewAccessKey};
-use types::wire::certificates::{CertificateRole, KeyDigest};
-use types::wire::metadata::WallTime;
-use types::wire::named_keys::{NamedKeyChange, NamedKeyState, NewNamedKey};
-use types::wire::policies::{PolicyChange, PolicyHolder};
-use types::wire::recovery::RecoveryPublicKey;
-use types::wire::roles::{FoundSession, NewSession, SessionOrigin};
-use types::wire::shares::{ShareChange, ShareHolder};
 use types::{Label, TenantId, codec};
 
 const TENANT: TenantId = TenantId::new(1);

@@ -5,12 +5,12 @@ use crate::directories::{
     ANALYSTS, Provider, add_role, approve, is_active, refusal, remove, seconds_ago, sign_out,
 };
 use crate::service::Gateway;
+use messages::AccountService;
+use messages::sign_in::SignInRefusal;
 use serde_json::json;
 use strongroom_metadata::AccessList;
 use strongroom_metadata::tables::{SITE_SECRETS, SiteSecret};
 use types::codec;
-use types::wire::AccountService;
-use types::wire::sign_in::SignInRefusal;
 
 /// A gateway with the role `reader`, and a directory for each name.
 async fn with_directories<const N: usize>(names: [&'static str; N]) -> (Gateway, [Provider; N]) {

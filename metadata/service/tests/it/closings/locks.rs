@@ -3,17 +3,17 @@
 use super::{gateway, reasons};
 use crate::fixture::{OverMemoryLog, key};
 use crate::service::Gateway;
+use messages::MetadataService;
+use messages::metadata::{
+    BucketLock, DeleteObject, LegalHold, LockChange, LookupRange, MetadataError, ObjectVersion,
+    Retention, RetentionMode, SetBucketLock, Versioning, WallTime, WriteCondition,
+};
 use strongroom_metadata::ClosedBecause;
 use strongroom_metadata::apply::MAX_LOCK_CHANGES;
 use strongroom_metadata::command::{self, NamespaceCommand};
 use strongroom_metadata::tables::LOCK_CHANGES;
 use strongroom_metadata::{Command, Reply};
 use types::id::VersionId;
-use types::wire::MetadataService;
-use types::wire::metadata::{
-    BucketLock, DeleteObject, LegalHold, LockChange, LookupRange, MetadataError, ObjectVersion,
-    Retention, RetentionMode, SetBucketLock, Versioning, WallTime, WriteCondition,
-};
 
 impl Gateway {
     pub(super) async fn lock_bucket(&mut self) {

@@ -11,6 +11,8 @@ mod locks;
 use crate::fixture::{Machine, MemoryLog, Outage, key, profile};
 use crate::service::Gateway;
 use bytes::Bytes;
+use messages::metadata::{Bucket, SetTags, Tags, WallTime};
+use messages::{MetadataService, UpkeepService};
 use metadata_state::restore::restored_rows::{RecoveryNotes, restore_rows};
 use seal::RingKey;
 use strongroom_metadata::raft::RingSealer;
@@ -19,8 +21,6 @@ use strongroom_metadata::{
     AccessList, ClosedBecause, Keyring, MetadataServer, RestoredAccess, ServerConfig,
 };
 use types::id::NodeId;
-use types::wire::metadata::{Bucket, SetTags, Tags, WallTime};
-use types::wire::{MetadataService, UpkeepService};
 
 fn ring() -> RingKey {
     RingKey::new(1, [7; 32])

@@ -2,13 +2,13 @@
 
 use super::{DatasetStep, DatasetTrial, Shown, dataset_step, version_and_tags};
 use crate::versions::NAMES;
+use messages::metadata::{ChangePosition, ListChanges};
 use metadata_state::queries::changes::between;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use std::collections::BTreeMap;
 use strongroom_metadata::Store;
 use strongroom_metadata::tables::{ARRIVAL, CHANGES, DATASETS, HEADS, KEPT_HEADS, TableKey};
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::{ChangePosition, ListChanges};
 
 /// What each key that differs shows before and now.
 type Difference = BTreeMap<String, [Option<(VersionId, u8)>; 2]>;

@@ -3,6 +3,10 @@
 use super::{Provider, apply_now, level, openid, rule, set_command, sign_out_command};
 use crate::fixture::Machine;
 use bytes::Bytes;
+use messages::certificates::CertificateRole;
+use messages::directories::{Directory, KeySetPlace, MAX_DIRECTORIES, MAX_SIGN_OUTS};
+use messages::metadata::WallTime;
+use messages::policies::PolicyRefusal;
 use strongroom_metadata::command::{
     CertificateCommand, ClusterCommand, DirectoryCommand, LabelWord,
 };
@@ -11,10 +15,6 @@ use strongroom_metadata::tables::{
 };
 use strongroom_metadata::{Refusal, Reply, feature_level};
 use types::label_catalogue::{LabelEntry, LabelKind};
-use types::wire::certificates::CertificateRole;
-use types::wire::directories::{Directory, KeySetPlace, MAX_DIRECTORIES, MAX_SIGN_OUTS};
-use types::wire::metadata::WallTime;
-use types::wire::policies::PolicyRefusal;
 
 const NAME: &str = "campus";
 

@@ -5,16 +5,16 @@ use super::{
     refusal, remove, rule, seconds_ago, sign_out,
 };
 use crate::fixture::{Machine, MemoryLog, Outage, profile};
+use messages::AccountService;
+use messages::accounts::AccessKeySecret;
+use messages::directories::Directory;
+use messages::metadata::MetadataError;
+use messages::roles::SessionOrigin;
+use messages::sign_in::{Proof, SignIn, SignInRefusal};
 use serde_json::json;
 use std::sync::Arc;
 use strongroom_metadata::{Keyring, MetadataServer, ServerConfig};
 use types::Label;
-use types::wire::AccountService;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::Directory;
-use types::wire::metadata::MetadataError;
-use types::wire::roles::SessionOrigin;
-use types::wire::sign_in::{Proof, SignIn, SignInRefusal};
 
 /// A service with the roles `reader` and `writer`, and the directory `campus`.
 async fn service() -> (Arc<MetadataServer>, Provider) {

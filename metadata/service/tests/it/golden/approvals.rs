@@ -1,10 +1,10 @@
 //! Samples for approvals by two operators.
 
 use super::{Samples, label};
+use messages::approvals::ApprovalSubject;
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{ApprovalCommand, ClusterCommand};
 use strongroom_metadata::tables::*;
-use types::wire::approvals::ApprovalSubject;
 
 fn subject() -> ApprovalSubject {
     ApprovalSubject::AddKey {

@@ -2,11 +2,11 @@
 
 use super::Samples;
 use bytes::Bytes;
+use messages::metadata::WallTime;
+use messages::trail::TrailHead;
 use strongroom_metadata::command::ClusterCommand;
 use strongroom_metadata::tables::*;
 use types::NodeId;
-use types::wire::metadata::WallTime;
-use types::wire::trail::TrailHead;
 
 fn head(records: u64) -> TrailHead {
     TrailHead {

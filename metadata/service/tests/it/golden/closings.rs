@@ -1,12 +1,12 @@
 //! Samples for what a restore has to know about buckets.
 
 use super::Samples;
+use messages::metadata::LegalHold;
 use strongroom_metadata::command::{Command, NamespaceCommand};
 use strongroom_metadata::tables::{
     BUCKET_CHANGES, BucketChangesRow, ChangeMarks, Descending, LOCK_CHANGES, LockChangeRow, LockRow,
 };
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::LegalHold;
 
 const BUCKET: BucketId = BucketId::new(7);
 

@@ -2,10 +2,10 @@
 
 use super::Samples;
 use crate::fixture::profile;
+use messages::approvals::ApprovalSubject;
 use strongroom_metadata::command::ClusterCommand;
 use strongroom_metadata::tables::{APPROVALS, ApprovalRow, CLUSTER_SETTINGS};
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
-use types::wire::approvals::ApprovalSubject;
 
 pub(super) fn commands() -> [(&'static str, ClusterCommand); 1] {
     let set = ClusterCommand::SetSetting {

@@ -4,6 +4,9 @@ use super::uploads::head_row;
 use super::{Samples, bucket, bucket_name, request};
 use crate::fixture::key;
 use bytes::Bytes;
+use messages::metadata::{
+    Dataset, DatasetIdentity, DatasetObjects, DropDataset, NameDataset, WallTime,
+};
 use strongroom_metadata::command::{
     NameDescribedDataset, NamespaceCommand, ResealRows, ResealedRow,
 };
@@ -11,9 +14,6 @@ use strongroom_metadata::request_digest::RequestDigest;
 use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply};
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::{
-    Dataset, DatasetIdentity, DatasetObjects, DropDataset, NameDataset, WallTime,
-};
 
 const BUCKET: BucketId = BucketId::new(41);
 const VERSION: BucketId = BucketId::new(42);

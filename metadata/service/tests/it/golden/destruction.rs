@@ -2,6 +2,10 @@
 
 use super::Samples;
 use bytes::Bytes;
+use messages::approvals::ApprovalSubject;
+use messages::destruction::{DestructionTarget, ErasedBy};
+use messages::metadata::WallTime;
+use messages::policies::PolicyHolder;
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{
     ClusterCommand, Command, Commit, CommittedLocation, DeleteTarget, DestructionCommand,
@@ -9,10 +13,6 @@ use strongroom_metadata::command::{
 };
 use strongroom_metadata::tables::*;
 use types::id::{BucketId, NodeId, VersionId};
-use types::wire::approvals::ApprovalSubject;
-use types::wire::destruction::{DestructionTarget, ErasedBy};
-use types::wire::metadata::WallTime;
-use types::wire::policies::PolicyHolder;
 
 fn accounts() -> [(&'static str, SealedAccount); 5] {
     let sealed = || Bytes::from_static(b"sealed");

@@ -3,6 +3,11 @@
 
 use super::{Samples, label};
 use bytes::Bytes;
+use messages::approvals::ApprovalSubject;
+use messages::directories::{
+    Directory, DirectorySource, KeySetPlace, LoginClient, MappingRule, OpenIdSettings,
+};
+use messages::metadata::WallTime;
 use metadata_state::queries::grants::{Admission, Grant};
 use strongroom_metadata::command::{ClusterCommand, DirectoryCommand};
 use strongroom_metadata::tables::{
@@ -10,11 +15,6 @@ use strongroom_metadata::tables::{
     SIGN_OUTS, SITE_SECRETS, SignOutRow, SiteSecret,
 };
 use types::codec;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::directories::{
-    Directory, DirectorySource, KeySetPlace, LoginClient, MappingRule, OpenIdSettings,
-};
-use types::wire::metadata::WallTime;
 
 const TIME: WallTime = WallTime(1_700_000_000_000);
 const SEALED: &[u8] = b"sealed";

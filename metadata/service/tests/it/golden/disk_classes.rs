@@ -2,13 +2,13 @@
 
 use super::Samples;
 use crate::fixture::{key, profile};
+use messages::recoding::RecodeGoal;
 use strongroom_metadata::command::{
     ClassCommand, Expire, ExpiredKind, ExpiredVersion, NamespaceCommand,
 };
 use strongroom_metadata::tables::*;
 use types::id::{BlobId, BucketId, VersionId};
 use types::profile::DiskClass;
-use types::wire::recoding::RecodeGoal;
 use types::{Profile, StorageClass};
 
 const BUCKET: BucketId = BucketId::new(41);

@@ -1,13 +1,13 @@
 //! Samples for the log of events, the content of disks, and names of servers.
 
 use super::Samples;
+use messages::events::{Event, EventKind, LoggedEvent};
+use messages::metadata::WallTime;
+use messages::redundancy::DiskContent;
 use strongroom_metadata::command::ClusterCommand;
 use strongroom_metadata::tables::{
     DISK_CONTENTS, Descending, DiskContentRow, EVENTS, SERVER_NAMES, WATCHED_STATES,
 };
-use types::wire::events::{Event, EventKind, LoggedEvent};
-use types::wire::metadata::WallTime;
-use types::wire::redundancy::DiskContent;
 use types::{ByteCount, DiskId, NodeId};
 
 const NODE: NodeId = NodeId::new(2);

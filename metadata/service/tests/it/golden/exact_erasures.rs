@@ -3,6 +3,12 @@
 use super::Samples;
 use super::transfers::incoming;
 use crate::fixture::{bucket_name, key};
+use messages::destruction::DestructionTarget;
+use messages::metadata::{
+    BucketSetting, DatasetIdentity, ErasureObstacle, LeftOutObject, LeftOutReason, Protection,
+    SenderState, ShardVerdict, Versioning, WallTime,
+};
+use messages::records::RemainingVersion;
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{
     ClusterCommand, Command, DestructionCommand, EraseStep, IncomingTransfer, TransferCommand,
@@ -10,12 +16,6 @@ use strongroom_metadata::command::{
 use strongroom_metadata::reply::TransferRefusal;
 use strongroom_metadata::tables::*;
 use types::id::{BucketId, ClusterId, VersionId};
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{
-    BucketSetting, DatasetIdentity, ErasureObstacle, LeftOutObject, LeftOutReason, Protection,
-    SenderState, ShardVerdict, Versioning, WallTime,
-};
-use types::wire::records::RemainingVersion;
 
 const BUCKET: BucketId = BucketId::new(41);
 const VERSION: VersionId = VersionId::new([0x51; 16]);

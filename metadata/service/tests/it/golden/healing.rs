@@ -1,12 +1,12 @@
 //! Samples for healing.
 
 use super::Samples;
+use messages::checkup::Part;
+use messages::healing::{MaintenanceScope, RepairPace};
 use strongroom_metadata::command::{ClusterCommand, HealingCommand};
 use strongroom_metadata::tables::{
     ABSENCES, AbsenceRow, INTERRUPTIONS, Interruption, MAINTENANCE, MaintenanceRow, REPAIR_PACE,
 };
-use types::wire::checkup::Part;
-use types::wire::healing::{MaintenanceScope, RepairPace};
 use types::{ByteCount, DiskId, NodeId};
 
 const DISK: DiskId = DiskId::new(3);

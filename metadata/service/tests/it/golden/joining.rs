@@ -1,6 +1,9 @@
 //! Samples for servers that join or are removed.
 
 use super::Samples;
+use messages::admin::ServerRole;
+use messages::certificates::{CertificateRole, KeyDigest};
+use messages::metadata::WallTime;
 use strongroom_metadata::command::{
     CertificateCommand, CertificateEvidence, ClusterCommand, RingCommand,
 };
@@ -8,9 +11,6 @@ use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply};
 use types::Label;
 use types::id::{DiskId, NodeId};
-use types::wire::admin::ServerRole;
-use types::wire::certificates::{CertificateRole, KeyDigest};
-use types::wire::metadata::WallTime;
 
 const NODE: NodeId = NodeId::new(2);
 const KEY: [u8; 32] = [0x5a; 32];

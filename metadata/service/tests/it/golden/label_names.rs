@@ -1,11 +1,11 @@
 //! Samples for the names of labels.
 
 use super::Samples;
+use messages::approvals::ApprovalSubject;
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{ClusterCommand, LabelWord};
 use strongroom_metadata::tables::*;
 use types::label_catalogue::{LabelEntry, LabelKind};
-use types::wire::approvals::ApprovalSubject;
 
 fn entries() -> Vec<LabelEntry> {
     let level = LabelEntry {

@@ -2,11 +2,11 @@
 
 use super::Samples;
 use crate::fixture::key;
+use messages::metadata::WallTime;
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{Expire, ExpiredKind, ExpiredVersion, NamespaceCommand};
 use strongroom_metadata::tables::*;
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::WallTime;
 
 const BUCKET: BucketId = BucketId::new(41);
 

@@ -2,12 +2,12 @@
 
 use super::{Samples, label};
 use bytes::Bytes;
+use messages::metadata::WallTime;
+use messages::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyState, NewNamedKey};
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{ClusterCommand, NamedKeyCommand};
 use strongroom_metadata::tables::*;
 use types::id::TenantId;
-use types::wire::metadata::WallTime;
-use types::wire::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyState, NewNamedKey};
 
 const NAME: &str = "payroll";
 

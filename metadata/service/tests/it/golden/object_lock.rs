@@ -4,16 +4,16 @@ use super::uploads::head_row;
 use super::{Samples, bucket, commit, make_bucket, request};
 use crate::fixture::key;
 use bytes::Bytes;
+use messages::metadata::{
+    Bucket, BucketLock, DefaultRetention, LegalHold, LockChange, ObjectVersion, Retention,
+    RetentionMode, RetentionPeriod, SetBucketLock, Versioning, WallTime,
+};
 use strongroom_metadata::command::{
     Commit, CommittedLocation, DeleteVersion, MakeBucket, NamespaceCommand, SetObjectLock,
 };
 use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, RequestDigest};
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::{
-    Bucket, BucketLock, DefaultRetention, LegalHold, LockChange, ObjectVersion, Retention,
-    RetentionMode, RetentionPeriod, SetBucketLock, Versioning, WallTime,
-};
 
 const BUCKET: BucketId = BucketId::new(41);
 const VERSION: VersionId = VersionId::new([0x54; 16]);

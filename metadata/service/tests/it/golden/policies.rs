@@ -2,12 +2,12 @@
 
 use super::Samples;
 use bytes::Bytes;
+use messages::metadata::WallTime;
+use messages::policies::{PolicyHolder, PolicyRefusal};
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{ClusterCommand, PolicyCommand, RoleCommand, SealedPolicy};
 use strongroom_metadata::tables::*;
 use types::id::TenantId;
-use types::wire::metadata::WallTime;
-use types::wire::policies::{PolicyHolder, PolicyRefusal};
 
 const TENANT: TenantId = TenantId::new(5);
 

@@ -3,12 +3,12 @@
 use super::{Samples, written_run};
 use crate::fixture::{key, profile};
 use bytes::Bytes;
+use messages::metadata::WallTime;
+use messages::recoding::{BlobTally, RecodeFailure, RecodeGoal, RecodedBlob};
 use strongroom_metadata::command::{NamespaceCommand, RecodeCommand};
 use strongroom_metadata::tables::*;
 use types::id::{BlobId, BucketId, ChunkId, SessionId, VersionId};
 use types::size::ByteCount;
-use types::wire::metadata::WallTime;
-use types::wire::recoding::{BlobTally, RecodeFailure, RecodeGoal, RecodedBlob};
 
 const BUCKET: BucketId = BucketId::new(2);
 const BLOB: BlobId = BlobId::new(61);

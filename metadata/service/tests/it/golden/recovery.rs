@@ -1,6 +1,7 @@
 //! Samples for what operators keep for a restore.
 
 use super::Samples;
+use messages::recovery::{RecoveryKeyId, RecoveryPublicKey};
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{
     ApprovalCommand, ClusterCommand, DestructionCommand, NamespaceCommand, RecoveryCommand,
@@ -8,7 +9,6 @@ use strongroom_metadata::command::{
 use strongroom_metadata::tables::{RECOVERY, RecoveryRow};
 use types::ObjectKey;
 use types::id::{BucketId, DiskId, VersionId};
-use types::wire::recovery::{RecoveryKeyId, RecoveryPublicKey};
 
 pub(super) fn key() -> RecoveryPublicKey {
     RecoveryPublicKey(vec![4; 97])

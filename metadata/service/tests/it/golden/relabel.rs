@@ -1,12 +1,12 @@
 //! Samples for new labels of buckets.
 
 use super::Samples;
+use messages::approvals::ApprovalSubject;
+use messages::labels::Relabel;
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{Command, RelabelBucket};
 use strongroom_metadata::tables::*;
 use types::BucketId;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::labels::Relabel;
 
 pub(super) fn commands() -> Vec<(&'static str, Command)> {
     let change = Relabel {

@@ -1,11 +1,11 @@
 //! Samples for weights and ceilings.
 
 use super::Samples;
+use messages::shares::{Measures, ShareChange, ShareHolder, ShareRule};
+use messages::usage::LimitChange;
 use strongroom_metadata::command::ClusterCommand;
 use strongroom_metadata::tables::SHARE_RULES;
 use types::TenantId;
-use types::wire::shares::{Measures, ShareChange, ShareHolder, ShareRule};
-use types::wire::usage::LimitChange;
 
 const CHANGE: ShareChange = ShareChange {
     weight: Some(3),

@@ -3,6 +3,11 @@
 use super::{Samples, commit, label, sealed_tags};
 use crate::fixture::{bucket_name, key};
 use bytes::Bytes;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{
+    ChangePosition, DatasetIdentity, ExportRecord, LegalHold, MirrorStage, PackPlace, WallTime,
+};
+use messages::sites::{CaCertificate, ExportApproval, ExportScope, LabelPair, Site, SiteIdentity};
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{
     ClusterCommand, Command, CommittedLocation, DestructionCommand, IncomingTransfer,
@@ -11,13 +16,6 @@ use strongroom_metadata::command::{
 use strongroom_metadata::reply::TransferRefusal;
 use strongroom_metadata::tables::*;
 use types::id::{BucketId, ClusterId, TransferId, VersionId};
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{
-    ChangePosition, DatasetIdentity, ExportRecord, LegalHold, MirrorStage, PackPlace, WallTime,
-};
-use types::wire::sites::{
-    CaCertificate, ExportApproval, ExportScope, LabelPair, Site, SiteIdentity,
-};
 use types::{ByteCount, Label};
 
 const BUCKET: BucketId = BucketId::new(41);

@@ -3,6 +3,7 @@
 use super::{Samples, disk, group};
 use crate::fixture::profile;
 use bytes::Bytes;
+use messages::upkeep::{CompletedRepair, RunSlot};
 use strongroom_metadata::command::{
     BeginMove, ClusterCommand, Command, EndMove, MemberSwap, NamespaceCommand,
 };
@@ -12,7 +13,6 @@ use types::id::{BlobId, ChunkId, DiskId, GroupId, VersionId};
 use types::manifest::ChunkRun;
 use types::placement::{Epoch, Group, GroupState, Slot, SlotMove};
 use types::size::{ByteCount, ByteOffset};
-use types::wire::upkeep::{CompletedRepair, RunSlot};
 
 const GROUP: GroupId = GroupId::new(11);
 const CHUNK: ChunkId = ChunkId::new(0x1_0001);

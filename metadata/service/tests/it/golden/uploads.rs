@@ -3,6 +3,7 @@
 use super::{Samples, request, sealed_tags};
 use crate::fixture::key;
 use bytes::Bytes;
+use messages::metadata::{AbortUpload, WallTime};
 use strongroom_metadata::command::{
     CommitPart, CommittedLocation, CompleteUpload, CreateUpload, ExpectedVersion, NamespaceCommand,
 };
@@ -12,7 +13,6 @@ use strongroom_metadata::{Refusal, RequestDigest};
 use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::id::{BlobId, BucketId, VersionId};
 use types::size::{ByteCount, ByteOffset};
-use types::wire::metadata::{AbortUpload, WallTime};
 
 const BUCKET: BucketId = BucketId::new(41);
 const UPLOAD: VersionId = VersionId::new([0x51; 16]);

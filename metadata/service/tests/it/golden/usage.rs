@@ -2,11 +2,11 @@
 
 use super::Samples;
 use crate::fixture::key;
+use messages::usage::{ExceededQuota, LimitChange, Quota, QuotaChange, QuotaHolder, Usage};
 use strongroom_metadata::command::NamespaceCommand;
 use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply};
 use types::id::{BucketId, TenantId, VersionId};
-use types::wire::usage::{ExceededQuota, LimitChange, Quota, QuotaChange, QuotaHolder, Usage};
 
 const BUCKET: BucketId = BucketId::new(41);
 const TENANT: TenantId = TenantId::new(2);

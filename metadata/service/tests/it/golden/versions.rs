@@ -4,6 +4,10 @@ use super::uploads::head_row;
 use super::{Samples, bucket, request};
 use crate::fixture::key;
 use bytes::Bytes;
+use messages::metadata::{
+    Bucket, BucketSetting, DeletedObject, ObjectVersion, SetVersioning, StoredSetting, Versioning,
+    WallTime,
+};
 use strongroom_metadata::command::{
     DeleteVersion, ExpectedVersion, NamespaceCommand, ResealRows, ResealedRow, SetAttributes,
     SetBucketSetting,
@@ -11,10 +15,6 @@ use strongroom_metadata::command::{
 use strongroom_metadata::tables::*;
 use strongroom_metadata::{Refusal, Reply, RequestDigest};
 use types::id::{BucketId, VersionId};
-use types::wire::metadata::{
-    Bucket, BucketSetting, DeletedObject, ObjectVersion, SetVersioning, StoredSetting, Versioning,
-    WallTime,
-};
 
 const BUCKET: BucketId = BucketId::new(41);
 const MARKER: VersionId = VersionId::new([0x53; 16]);

@@ -1,8 +1,8 @@
 //! What keeps healing from starting, and what it says then.
 
 use super::hall::{DUE, Hall};
-use types::wire::UpkeepService;
-use types::wire::healing::{HealingState, MaintenanceScope};
+use messages::UpkeepService;
+use messages::healing::{HealingState, MaintenanceScope};
 use types::{ByteCount, DiskId, NodeId};
 
 /// Checks that no slot moves, and returns why.

@@ -2,14 +2,14 @@
 
 use super::hall::{DUE, Hall};
 use crate::fixture::{Machine, MemoryLog, Outage, profile};
+use messages::MetadataService;
+use messages::healing::HealingState;
 use strongroom_metadata::{Keyring, MetadataServer, ServerConfig};
 use types::DiskId;
 use types::Profile;
 use types::cluster_settings::{Setting, SettingValue};
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::MetadataService;
-use types::wire::healing::HealingState;
 
 impl Hall {
     /// Adds a spinning disk to each of the first servers.

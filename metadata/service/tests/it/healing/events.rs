@@ -1,7 +1,7 @@
 //! What the log of events says about healing.
 
 use super::hall::{DUE, Hall};
-use types::wire::events::EventKind::{self, Action, Failure, Recovery};
+use messages::events::EventKind::{self, Action, Failure, Recovery};
 
 /// The events about healing, the oldest first.
 async fn events(hall: &Hall) -> Vec<(EventKind, String)> {

@@ -1,9 +1,9 @@
 //! Disks that go away again and again.
 
 use super::hall::Hall;
-use types::wire::UpkeepService;
-use types::wire::checkup::{FlappingRemedy, Part};
-use types::wire::healing::MaintenanceScope;
+use messages::UpkeepService;
+use messages::checkup::{FlappingRemedy, Part};
+use messages::healing::MaintenanceScope;
 
 /// Each absence is shorter than the wait for healing.
 async fn flap(hall: &mut Hall, servers: &[usize], times: usize) {

@@ -1,6 +1,10 @@
 //! A metadata server over a log in memory, and disks that only report.
 
 use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, profile};
+use messages::healing::{DiskProgress, HealingState, SoleCopy};
+use messages::upkeep::{DiskCapacityReport, MoveTask};
+use messages::upkeep_news::SlotSizes;
+use messages::{MetadataService, UpkeepService};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +14,6 @@ use types::cluster_settings::{Setting, SettingValue};
 use types::placement::{Disk, Group, GroupTable, Slot};
 use types::profile::DiskClass;
 use types::size::GIB;
-use types::wire::healing::{DiskProgress, HealingState, SoleCopy};
-use types::wire::upkeep::{DiskCapacityReport, MoveTask};
-use types::wire::upkeep_news::SlotSizes;
-use types::wire::{MetadataService, UpkeepService};
 use types::{BlobId, ByteCount, ChunkId, DiskId, GroupId, NodeId};
 
 pub(super) const HEAL_AFTER: u64 = 40;

@@ -9,14 +9,14 @@ mod hall;
 
 use crate::fixture::{Machine, OverMemoryLog};
 use hall::{CALM, DUE, HEAL_AFTER, Hall};
+use messages::UpkeepService;
+use messages::healing::{HealingState, MaintenanceScope, SoleCopy};
+use messages::metadata::MetadataError;
 use std::collections::BTreeSet;
 use strongroom_metadata::command::{ClusterCommand, Command, HealingCommand, RaiseLevel, Tick};
 use strongroom_metadata::{Refusal, Reply};
 use types::placement::{Group, GroupState, Slot};
 use types::size::GIB;
-use types::wire::UpkeepService;
-use types::wire::healing::{HealingState, MaintenanceScope, SoleCopy};
-use types::wire::metadata::MetadataError;
 
 fn slots_away(hall: &Hall, group: &Group) -> usize {
     let members = group.members.iter();

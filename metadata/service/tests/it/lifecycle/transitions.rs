@@ -3,6 +3,7 @@
 use super::{Trial, rule};
 use crate::copies::copied;
 use crate::fixture::{World, key, profile};
+use messages::metadata::Versioning;
 use strongroom_metadata::command::{ClassCommand, Commit, NamespaceCommand, RecodeCommand};
 use strongroom_metadata::tables::{
     BUCKETS, HEADS, RECODE_QUEUE, SHARED_BLOBS, STAGED_BLOBS, STAGINGS,
@@ -11,7 +12,6 @@ use strongroom_metadata::{Refusal, Reply};
 use types::StorageClass::{self, ExpressOneZone, GlacierIr, Standard, StandardIa};
 use types::lifecycle::{LifecycleRule, OldVersionExpiration, Transition, TransitionTime};
 use types::profile::DiskClass;
-use types::wire::metadata::Versioning;
 use types::{BucketId, Profile};
 
 const AT_ONCE: TransitionTime = TransitionTime::Date(0);

@@ -6,6 +6,12 @@ use crate::fixture::{key, profile};
 use crate::service::Gateway;
 use client::WantedRange;
 use futures::{StreamExt, TryStreamExt};
+use messages::MetadataService;
+use messages::metadata::{LookupRange, MetadataError, WrittenRun};
+use messages::recoding::{
+    BackupSpan, KeptBackup, RecodeFailure, RecodeGoal, RecodeRequest, RecodedBlob, RecodingStatus,
+    RecodingWait,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_metadata::recoding::first_unissued_chunk;
@@ -13,12 +19,6 @@ use strongroom_metadata::tables::REVISION;
 use tokio::time::{Instant, sleep};
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::MetadataService;
-use types::wire::metadata::{LookupRange, MetadataError, WrittenRun};
-use types::wire::recoding::{
-    BackupSpan, KeptBackup, RecodeFailure, RecodeGoal, RecodeRequest, RecodedBlob, RecodingStatus,
-    RecodingWait,
-};
 use types::{ByteCount, ChunkId, Label, NodeId};
 
 const MIB: usize = 1 << 20;

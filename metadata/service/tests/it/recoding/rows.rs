@@ -6,6 +6,9 @@ use crate::fixture::{World, key, profile, run_of};
 use crate::reclaim::pending_deletions;
 use crate::uploads::trial;
 use crate::versions::committed;
+use messages::metadata::{SetVersioning, Versioning, WrittenRun};
+use messages::recoding::{RecodeFailure, RecodeGoal, RecodedBlob};
+use messages::upkeep::RunSlot;
 use std::collections::BTreeSet;
 use strongroom_metadata::apply::recoding::queue_version;
 use strongroom_metadata::command::{
@@ -18,9 +21,6 @@ use strongroom_metadata::{Refusal, Reply};
 use types::id::{BlobId, BucketId, GroupId, VersionId};
 use types::placement::{Epoch, Slot};
 use types::profile::DiskClass;
-use types::wire::metadata::{SetVersioning, Versioning, WrittenRun};
-use types::wire::recoding::{RecodeFailure, RecodeGoal, RecodedBlob};
-use types::wire::upkeep::RunSlot;
 
 const NARROW_GROUP: GroupId = GroupId::new(9000);
 

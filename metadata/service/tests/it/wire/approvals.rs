@@ -4,13 +4,13 @@ use super::downtime::operator;
 use super::{CLUSTER, IDS, World, credentials, real_disks};
 use ca::Role;
 use client::MetadataRouter;
+use messages::accounts::NewAccessKey;
+use messages::approvals::ApprovalSubject;
+use messages::calls::RemoteServices;
+use messages::metadata::MetadataError;
+use messages::{AccountService, Approvals};
 use rpc::AddressResolver;
 use std::sync::Arc;
-use types::wire::accounts::NewAccessKey;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::calls::RemoteServices;
-use types::wire::metadata::MetadataError;
-use types::wire::{AccountService, Approvals};
 use types::{Label, NodeId, TenantId};
 
 /// Even a stolen gateway certificate creates no key at a label before two operators have approved it. Another

@@ -6,6 +6,23 @@ use super::{CLUSTER, IDS, World, credentials, eventually, real_disks};
 use bytes::Bytes;
 use ca::{Identity, Role};
 use client::{Client, KnownBucket, NewBucket, RemoteMetadata};
+use messages::all_calls;
+use messages::calls::{CERTIFICATES_PATH, VersionedAllowlist};
+use messages::certificates::CertificateRole;
+use messages::commit_batches::{COMMITS_PATH, CommitAnswers, CommitBatch};
+use messages::destruction::DestructionTarget;
+use messages::labels::Relabel;
+use messages::metadata::{
+    Bucket, EtagMatch, LookupRange, MetadataError, Tags, WallTime, WriteCondition,
+};
+use messages::origin::RequestOrigin;
+use messages::trail::{
+    AuditFilter, AuditRow, BucketReport, HANDOVER_UNDER_WAY, RefusedRequest, TrailPage, TrailQuery,
+    WantedRecords,
+};
+use messages::{
+    AccountService, AdminService, AuditTrails, Destructions, LabelNames, MetadataService,
+};
 use rpc::{AddressResolver, Channel};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind::NotFound;
@@ -14,23 +31,6 @@ use strongroom_metadata::raft::NodeConfig;
 use strongroom_metadata::trail::{StoreFuture, TrailStore};
 use strongroom_metadata::{RecordSelection, ServerConfig, TrailReading};
 use types::cluster_settings::{Setting, SettingValue};
-use types::wire::all_calls;
-use types::wire::calls::{CERTIFICATES_PATH, VersionedAllowlist};
-use types::wire::certificates::CertificateRole;
-use types::wire::commit_batches::{COMMITS_PATH, CommitAnswers, CommitBatch};
-use types::wire::destruction::DestructionTarget;
-use types::wire::labels::Relabel;
-use types::wire::metadata::{
-    Bucket, EtagMatch, LookupRange, MetadataError, Tags, WallTime, WriteCondition,
-};
-use types::wire::origin::RequestOrigin;
-use types::wire::trail::{
-    AuditFilter, AuditRow, BucketReport, HANDOVER_UNDER_WAY, RefusedRequest, TrailPage, TrailQuery,
-    WantedRecords,
-};
-use types::wire::{
-    AccountService, AdminService, AuditTrails, Destructions, LabelNames, MetadataService,
-};
 use types::{
     Attributes, ByteCount, ByteOffset, Label, LabelCatalogue, NodeId, ObjectKey, TenantId, codec,
 };

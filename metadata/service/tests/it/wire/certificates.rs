@@ -2,12 +2,12 @@
 
 use super::{CLUSTER, IDS, World, credentials, real_disks};
 use ca::{Authority, Credentials, Identity, Role};
+use messages::calls::Leadership;
+use messages::{all_calls, label_calls, upkeep_calls};
 use rpc::{AddressBook, AddressResolver, CallError, Channel, StatusCode};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::sync::Arc;
-use types::wire::calls::Leadership;
-use types::wire::{all_calls, label_calls, upkeep_calls};
 use types::{ClusterId, NodeId, codec};
 
 fn operator(authority: &Authority) -> Credentials {

@@ -6,23 +6,23 @@ use bytes::Bytes;
 use ca::{Identity, Role};
 use client::{Client, ClientConfig, MetadataRouter, NewBucket, RemoteMetadata};
 use futures::TryStreamExt;
+use messages::accounts::{AccessKeySecret, AccessKeyState, NewAccessKey};
+use messages::calls::RemoteServices;
+use messages::labels::{Relabel, Relabelled};
+use messages::metadata::{
+    AbortUpload, Bucket, BucketSetting, CopyObject, CopySource, DeleteBucket, DeleteObject,
+    ListChanges, ListObjects, ListParts, ListUploads, ListVersions, Lookup, LookupRange,
+    MetadataError, MirrorChange, MirrorStage, Session, SetBucketSetting, SetBucketTags, SetTags,
+    SetVersioning, Tags, Versioning, WantedExport, WriteCondition,
+};
+use messages::usage::{QuotaChange, QuotaCheck, QuotaHolder};
+use messages::{AccountService, AdminService, LabelNames, MetadataService, UsageService};
 use rpc::AddressResolver;
 use std::fmt::Debug;
 use std::sync::Arc;
 use strongroom_metadata::apply::MAX_SESSIONS;
 use types::attributes::Attributes;
 use types::id::{BucketId, RequestId, VersionId};
-use types::wire::accounts::{AccessKeySecret, AccessKeyState, NewAccessKey};
-use types::wire::calls::RemoteServices;
-use types::wire::labels::{Relabel, Relabelled};
-use types::wire::metadata::{
-    AbortUpload, Bucket, BucketSetting, CopyObject, CopySource, DeleteBucket, DeleteObject,
-    ListChanges, ListObjects, ListParts, ListUploads, ListVersions, Lookup, LookupRange,
-    MetadataError, MirrorChange, MirrorStage, Session, SetBucketSetting, SetBucketTags, SetTags,
-    SetVersioning, Tags, Versioning, WantedExport, WriteCondition,
-};
-use types::wire::usage::{QuotaChange, QuotaCheck, QuotaHolder};
-use types::wire::{AccountService, AdminService, LabelNames, MetadataService, UsageService};
 use types::{ByteCount, Label, NodeId, ObjectKey, TenantId};
 
 const NOBODYS: BucketId = BucketId::new(999);
@@ -251,7 +251,7 @@ async fn all_about(
         told(remote.open_older_import(bucket, "header".into()).await),
         told(
             remote
-                .recall_state(bucket, types::wire::metadata::WallTime(0))
+                .recall_state(bucket, messages::metadata::WallTime(0))
                 .await,
         ),
         told(remote.set_version_tags(tag_version, None).await),

@@ -5,13 +5,13 @@ use super::downtime::operator;
 use super::{IDS, World, eventually, real_disks};
 use crate::fixture::profile;
 use ca::Role;
+use messages::metadata::MetadataError;
+use messages::trail::{AuditRecord, TrailPage};
 use std::collections::BTreeMap;
 use strongroom_metadata::{ServerConfig, TrailReading};
 use types::cluster_settings::{Setting, SettingChange};
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{AuditRecord, TrailPage};
 use types::{NodeId, codec};
 
 /// Changes a setting at the leader, without telling the other servers afterwards.

@@ -8,6 +8,13 @@ use crate::directories::{ANALYSTS, Provider, add_role, is_active};
 use crate::fixture::{bucket_name, key};
 use ca::Role;
 use client::{Client, MetadataRouter, NewBucket};
+use messages::accounts::NewAccessKey;
+use messages::calls::RemoteServices;
+use messages::destruction::{DestructionRequest, DestructionStage, DestructionTarget};
+use messages::directories::DirectorySecrets;
+use messages::metadata::{Bucket, CopySource};
+use messages::roles::{FoundSession, NewSession, SessionOrigin};
+use messages::{AccountService, Destructions, Directories};
 use rpc::AddressResolver;
 use seal::StorageKey;
 use seal::frame::{FileId, FrameKey};
@@ -17,13 +24,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use strongroom_metadata::ServerConfig;
 use strongroom_metadata::tables::{KEKS, TOKEN_KEYS};
-use types::wire::accounts::NewAccessKey;
-use types::wire::calls::RemoteServices;
-use types::wire::destruction::{DestructionRequest, DestructionStage, DestructionTarget};
-use types::wire::directories::DirectorySecrets;
-use types::wire::metadata::{Bucket, CopySource};
-use types::wire::roles::{FoundSession, NewSession, SessionOrigin};
-use types::wire::{AccountService, Destructions, Directories};
 use types::{Label, NodeId, TenantId};
 
 /// An object in a bucket that stays, a bucket, and an object in that bucket.

@@ -6,16 +6,16 @@ use super::downtime::operator;
 use super::{World, real_disks};
 use crate::directories::{ANALYSTS, Provider, STAFF, add_role, chain, is_active, refusal, rule};
 use client::RemoteMetadata;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::directories::{
+use messages::accounts::AccessKeySecret;
+use messages::approvals::ApprovalSubject;
+use messages::directories::{
     Directory, DirectoryChange, DirectoryCheck, DirectorySecrets, DirectorySource, LdapFlavour,
     LdapSettings, PublicDocument,
 };
-use types::wire::metadata::MetadataError;
-use types::wire::policies::PolicyRefusal;
-use types::wire::sign_in::{Proof, SignInRefusal};
-use types::wire::{AccountService, Approvals, Directories};
+use messages::metadata::MetadataError;
+use messages::policies::PolicyRefusal;
+use messages::sign_in::{Proof, SignInRefusal};
+use messages::{AccountService, Approvals, Directories};
 
 const PASSWORD: &str = "planted-password";
 

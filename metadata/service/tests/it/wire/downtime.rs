@@ -3,12 +3,12 @@
 use super::{CLUSTER, IDS, World, eventually, real_disks};
 use ca::Identity;
 use client::{MetadataRouter, RemoteMetadata};
+use messages::DowntimeService;
+use messages::calls::RemoteServices;
+use messages::metadata::MetadataError;
 use rpc::AddressResolver;
 use std::sync::Arc;
 use types::NodeId;
-use types::wire::DowntimeService;
-use types::wire::calls::RemoteServices;
-use types::wire::metadata::MetadataError;
 
 const DAY: u64 = 24 * 3_600_000;
 

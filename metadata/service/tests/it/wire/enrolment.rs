@@ -3,16 +3,16 @@
 use super::{CLUSTER, IDS, World, eventually, real_disks};
 use ca::{CertificateRequest, Credentials, Identity, JoinToken, PeerCertificate, Role};
 use client::{MetadataRouter, RemoteMetadata};
+use messages::admin::{EnrolRequest, ServerRole};
+use messages::calls::RemoteServices;
+use messages::certificates::CertificateRole;
+use messages::{AdminService, EnrolmentService, UpkeepService};
 use rpc::AddressResolver;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::sync::Arc;
 use std::time::Duration;
 use types::NodeId;
-use types::wire::admin::{EnrolRequest, ServerRole};
-use types::wire::calls::RemoteServices;
-use types::wire::certificates::CertificateRole;
-use types::wire::{AdminService, EnrolmentService, UpkeepService};
 
 /// An admitted caller gets an answer within this time.
 const SOON: Duration = Duration::from_secs(3);

@@ -4,16 +4,16 @@ use super::downtime::operator;
 use super::{CLUSTER, IDS, World, credentials, eventually, real_disks};
 use ca::Role;
 use client::{MetadataRouter, RemoteMetadata};
+use messages::calls::RemoteServices;
+use messages::events::Event;
+use messages::redundancy::DiskContent;
+use messages::upkeep::DiskCapacityReport;
+use messages::{AdminService, EventLog, UpkeepService};
 use rpc::AddressResolver;
 use std::sync::Arc;
 use strongroom_metadata::tables::DISK_CONTENTS;
 use types::placement::Disk;
 use types::profile::DiskClass;
-use types::wire::calls::RemoteServices;
-use types::wire::events::Event;
-use types::wire::redundancy::DiskContent;
-use types::wire::upkeep::DiskCapacityReport;
-use types::wire::{AdminService, EventLog, UpkeepService};
 use types::{ByteCount, NodeId};
 
 fn caller(world: &World, role: Role, node: NodeId) -> RemoteMetadata {

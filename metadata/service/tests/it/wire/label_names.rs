@@ -4,14 +4,14 @@ use super::downtime::operator;
 use super::{CLUSTER, IDS, World, real_disks};
 use ca::{Identity, Role};
 use client::{MetadataRouter, RemoteMetadata};
+use messages::accounts::NewAccessKey;
+use messages::calls::RemoteServices;
+use messages::labels::{GuardedChange, LabelLoad};
+use messages::metadata::MetadataError;
+use messages::{AccountService, LabelNames};
 use rpc::AddressResolver;
 use std::sync::Arc;
 use types::label_catalogue::{LabelEntry, LabelKind};
-use types::wire::accounts::NewAccessKey;
-use types::wire::calls::RemoteServices;
-use types::wire::labels::{GuardedChange, LabelLoad};
-use types::wire::metadata::MetadataError;
-use types::wire::{AccountService, LabelNames};
 use types::{Label, NodeId, TenantId};
 
 fn gateway(world: &World, node: u64, label: Option<Label>) -> RemoteMetadata {

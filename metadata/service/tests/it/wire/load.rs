@@ -4,6 +4,7 @@ use super::{Shared, World};
 use bytes::Bytes;
 use client::{Client, GetError, NewBucket, PutError};
 use futures::TryStreamExt;
+use messages::metadata::{Bucket, LookupRange, Tags, WriteCondition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,7 +12,6 @@ use std::time::{Duration, Instant};
 use strongroom_register::{Checked, Did, Operation, check};
 use tokio::task::JoinHandle;
 use types::attributes::Attributes;
-use types::wire::metadata::{Bucket, LookupRange, Tags, WriteCondition};
 use types::{ByteCount, Label, NodeId, ObjectKey, TenantId};
 
 const REGISTERS: u64 = 4;

@@ -2,12 +2,12 @@
 
 use super::load::Registers;
 use super::{World, eventually, real_disks};
+use messages::UpkeepService;
+use messages::checkup::ReplicaProgress;
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 use types::NodeId;
-use types::wire::UpkeepService;
-use types::wire::checkup::ReplicaProgress;
 
 /// The server takes no part until the leader has sent its snapshot. Afterwards it has the same rows.
 /// Method: take snapshots and purge the logs on all servers. Stop a follower, delete its cache, and flip a bit in its

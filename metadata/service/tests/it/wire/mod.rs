@@ -32,6 +32,10 @@ use ca::{Authority, Credentials, Identity, PeerCertificate, Role, TrustList};
 use client::{Client, ClientConfig, MetadataRouter, RemoteMetadata};
 use disk::{DiskIo, EngineChoice};
 use futures::FutureExt;
+use messages::admin::ServerSettings;
+use messages::calls::RemoteServices;
+use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::{AdminService, ShardStore};
 use proxy::Proxies;
 use rpc::{AddressBook, AddressResolver};
 use seal::{RingKey, StorageKey};
@@ -50,10 +54,6 @@ use strongroom_metadata::{
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use types::shard::ChunkDescription;
-use types::wire::admin::ServerSettings;
-use types::wire::calls::RemoteServices;
-use types::wire::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use types::wire::{AdminService, ShardStore};
 use types::{ClusterId, DiskId, NodeId, ShardKey};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::new([0x5e; 16]);
@@ -157,7 +157,7 @@ impl World {
                 listen: local(),
                 store: own.join("sled"),
                 cache: strongroom_metadata::store::RowCacheConfig {
-                    engine: types::wire::row_cache::RowEngine::ALL[hosts.len() % 2],
+                    engine: messages::row_cache::RowEngine::ALL[hosts.len() % 2],
                     ..Default::default()
                 },
                 secrets: ServerSecrets {

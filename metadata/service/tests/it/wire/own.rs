@@ -3,14 +3,14 @@
 use super::{CLUSTER, IDS, World, credentials, eventually, real_disks};
 use ca::Role;
 use client::{MetadataRouter, RemoteMetadata};
+use messages::UpkeepService;
+use messages::calls::RemoteServices;
+use messages::metadata::MetadataError;
 use rpc::AddressResolver;
 use std::sync::Arc;
 use strongroom_metadata::Replica;
 use types::placement::{Disk, GroupTable};
 use types::profile::DiskClass;
-use types::wire::UpkeepService;
-use types::wire::calls::RemoteServices;
-use types::wire::metadata::MetadataError;
 use types::{DiskId, NodeId};
 
 fn node(world: &World, id: NodeId) -> RemoteMetadata {

@@ -3,9 +3,9 @@
 use super::enrolment::{join, note_first, operator};
 use super::{IDS, World, eventually, real_disks};
 use ca::Identity;
+use messages::AdminService;
+use messages::admin::{BackupProgress, ServerRole};
 use strongroom_metadata::raft::BackupDescription;
-use types::wire::AdminService;
-use types::wire::admin::{BackupProgress, ServerRole};
 
 /// The folder of a removed metadata server does not open later backups.
 /// Method: a server joins and is removed, without ever running. The next backup names another key, which all servers

@@ -6,12 +6,12 @@ use super::load::{Registers, key};
 use super::{World, eventually, real_disks};
 use client::{KnownBucket, RemoteMetadata, WantedRange};
 use futures::{StreamExt, stream};
+use messages::metadata::{CallRepetition, LookupRange};
 use std::collections::BTreeSet;
 use std::sync::mpsc;
 use strongroom_metadata::Store;
 use strongroom_metadata::tables::HEADS;
 use types::NodeId;
-use types::wire::metadata::{CallRepetition, LookupRange};
 
 /// Keys that are read in a round. Only the first [`WRITTEN`] have objects.
 const KEYS: u64 = 600;

@@ -3,12 +3,12 @@
 use super::{CLUSTER, IDS, World, credentials, real_disks};
 use ca::Role;
 use client::MetadataRouter;
+use messages::calls::{Call, RetrySafety, Transport};
+use messages::metadata::MetadataError;
 use rpc::AddressResolver;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use types::NodeId;
-use types::wire::calls::{Call, RetrySafety, Transport};
-use types::wire::metadata::MetadataError;
 
 /// A call that the server does not know is refused at once, so that nobody waits for an answer.
 #[test]

@@ -15,9 +15,9 @@ use crate::tables::{
     ACCESS_KEYS, AccessKeyRow, DISCLOSED_KEYS, TableKey, USER_KEYS, USERS, UserRow,
 };
 use bytes::Bytes;
+use messages::accounts::{AccessKeyInfo, AccessKeyState, User};
+use messages::metadata::WallTime;
 use types::id::{NodeId, TenantId};
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState, User};
-use types::wire::metadata::WallTime;
 
 pub(in crate::apply) fn add_user(
     txn: &mut Txn<'_>,

@@ -26,9 +26,9 @@ use crate::tables::{
     ACCESS_KEYS, APPROVALS, AccessKeyRow, ApprovalRow, ClusterIdKind, TWO_OPERATORS, TableKey,
     USER_KEYS, USERS,
 };
+use messages::accounts::{AccessKeyInfo, AccessKeyState};
+use messages::approvals::ApprovalSubject;
 use types::Label;
-use types::wire::accounts::{AccessKeyInfo, AccessKeyState};
-use types::wire::approvals::ApprovalSubject;
 
 /// Cluster time after which a request expires, and an approval too: long enough for the next shift.
 pub const APPROVAL_MS: u64 = 24 * 3_600_000;

@@ -13,14 +13,12 @@ use crate::tables::{
     CLOCK, CLUSTER_SETTINGS, RING_KEY, TRAIL_ANCHORS, TRAIL_DAYS, TableKey, TrailAnchorRow,
 };
 use bytes::Bytes;
+use messages::metadata::WallTime;
+use messages::trail::TrailHead;
 use seal::access_key::ring_key_version;
 use types::NodeId;
 use types::cluster_settings::{Setting, SettingValue};
-use types::wire::metadata::WallTime;
-use types::wire::trail::TrailHead;
-
-/// Milliseconds of a day.
-pub const DAY_MS: u64 = 24 * 3_600_000;
+use types::lifecycle::DAY_MS;
 
 fn today(rows: &impl Rows) -> Result<u64, StoreError> {
     Ok(CLOCK.get(rows, &())?.unwrap_or_default().running_ms() / DAY_MS)

@@ -18,10 +18,10 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{CERTIFICATE_TRUST, CERTIFICATES, CertificateRow, TableKey, TrustRow};
+use messages::admin::ServerRole;
+use messages::certificates::{CertificateRole as Role, KeyDigest};
+use messages::metadata::WallTime;
 use types::id::NodeId;
-use types::wire::admin::ServerRole;
-use types::wire::certificates::{CertificateRole as Role, KeyDigest};
-use types::wire::metadata::WallTime;
 
 /// Most certificates of one holder that count because of renewals. A holder whose disk is full renews again and again.
 pub const MAX_RENEWED_CERTIFICATES: usize = 4;

@@ -26,11 +26,11 @@ use crate::tables::{
     RingRow, SEALED_TARGETS, SealedAccount, TableKey,
 };
 use bytes::Bytes;
+use messages::approvals::ApprovalSubject;
+use messages::destruction::{DestructionTarget, MAX_REASON, MAX_TARGETS, MAX_WAIT_MS};
+use messages::metadata::WallTime;
+use messages::records::MAX_RECORD_VERSIONS;
 use types::id::BucketId;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::destruction::{DestructionTarget, MAX_REASON, MAX_TARGETS, MAX_WAIT_MS};
-use types::wire::metadata::WallTime;
-use types::wire::records::MAX_RECORD_VERSIONS;
 
 pub(in crate::apply) fn apply(
     txn: &mut Txn<'_>,

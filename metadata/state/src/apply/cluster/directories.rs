@@ -3,7 +3,6 @@
 //! Invariants: two operators have approved each rule in force, together with the settings beside it. A directory has its
 //! row exactly while it has its sealed settings. No two directories have the same issuer.
 
-use super::audit_trails::DAY_MS;
 use super::policy_rows::refused;
 use super::{approvals, revoked_operators};
 use crate::apply::level_checks::require_cluster_level;
@@ -19,10 +18,11 @@ use crate::tables::{
     SiteSecret, TableKey,
 };
 use bytes::Bytes;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::directories::{MAX_DIRECTORIES, MAX_LOGIN_SECONDS, MAX_SIGN_OUTS};
-use types::wire::metadata::WallTime;
-use types::wire::policies::PolicyRefusal;
+use messages::approvals::ApprovalSubject;
+use messages::directories::{MAX_DIRECTORIES, MAX_LOGIN_SECONDS, MAX_SIGN_OUTS};
+use messages::metadata::WallTime;
+use messages::policies::PolicyRefusal;
+use types::lifecycle::DAY_MS;
 
 /// The longest login, and a day for its last session. Cluster time is never faster than the wall clock.
 const SIGN_OUT_MS: u64 = MAX_LOGIN_SECONDS as u64 * 1000 + DAY_MS;

@@ -7,9 +7,9 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{DISK_CONTENTS, Descending, DiskContentRow, EVENTS, WATCHED_STATES};
+use messages::events::{Event, KEPT_EVENTS, LoggedEvent, MAX_EVENT_BYTES};
+use messages::metadata::WallTime;
 use types::id::DiskId;
-use types::wire::events::{Event, KEPT_EVENTS, LoggedEvent, MAX_EVENT_BYTES};
-use types::wire::metadata::WallTime;
 
 /// The most events, states or contents in one command.
 pub const MAX_NOTED: usize = 200;

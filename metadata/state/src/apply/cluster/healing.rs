@@ -13,8 +13,8 @@ use crate::tables::{
     ABSENCES, AbsenceRow, DISKS, INTERRUPTIONS, Interruption, KEPT_INTERRUPTIONS, MAINTENANCE,
     MaintenanceRow, REPAIR_PACE,
 };
-use types::wire::checkup::Part;
-use types::wire::healing::{MAX_MAINTENANCES, RepairPace};
+use messages::checkup::Part;
+use messages::healing::{MAX_MAINTENANCES, RepairPace};
 
 /// Most disks that one command records as away or back.
 pub const MAX_ABSENCES: usize = 500;

@@ -14,10 +14,10 @@ use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{ClusterIdKind, NODES, NodeRow, TOKENS, TokenRow, TokenUse};
+use messages::admin::ServerRole;
+use messages::metadata::WallTime;
 use types::Label;
 use types::id::NodeId;
-use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
 
 /// Most tokens that have not expired.
 pub const MAX_TOKENS: usize = 1000;

@@ -16,9 +16,9 @@ use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{NAMED_KEYS, NamedKeyRow};
 use bytes::Bytes;
+use messages::metadata::WallTime;
+use messages::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyState, NewNamedKey};
 use types::lifecycle::DAY_MS;
-use types::wire::metadata::WallTime;
-use types::wire::named_keys::{NamedKeyChange, NamedKeyInfo, NamedKeyState, NewNamedKey};
 
 pub(in crate::apply) fn apply(
     txn: &mut Txn<'_>,

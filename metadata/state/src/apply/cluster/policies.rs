@@ -17,13 +17,13 @@ use crate::store::txn::Txn;
 use crate::tables::{
     ATTACHED_POLICIES, GROUP_MEMBERS, POLICIES, PolicyRow, USER_GROUPS, USERS, UserGroupRow,
 };
-use types::id::TenantId;
-use types::wire::metadata::WallTime;
-use types::wire::policies::{
+use messages::metadata::WallTime;
+use messages::policies::{
     MAX_GROUP_POLICY_BYTES, MAX_GROUPS_OF_USER, MAX_TENANT_POLICY_BYTES, MAX_USER_GROUPS,
     MAX_USER_POLICY_BYTES, PolicyHolder, PolicyRefusal,
 };
-use types::wire::shares::ShareHolder;
+use messages::shares::ShareHolder;
+use types::id::TenantId;
 
 pub(in crate::apply) fn apply(
     txn: &mut Txn<'_>,

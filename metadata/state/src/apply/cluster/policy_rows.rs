@@ -6,7 +6,7 @@ use crate::reply::Refusal;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{ATTACHED_POLICIES, POLICIES};
-use types::wire::policies::{PolicyHolder, PolicyRefusal};
+use messages::policies::{PolicyHolder, PolicyRefusal};
 
 pub(super) fn refused(refusal: PolicyRefusal) -> ApplyError {
     Refusal::Policy(refusal).into()

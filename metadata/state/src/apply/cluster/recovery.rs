@@ -16,8 +16,8 @@ use crate::queries::ring_seals::{is_ready_to_erase, open_destruction};
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{RECOVERY, RING_KEY, RecoveryRow, TWO_OPERATORS};
-use types::wire::approvals::ApprovalSubject;
-use types::wire::recovery::RecoveryPublicKey;
+use messages::approvals::ApprovalSubject;
+use messages::recovery::RecoveryPublicKey;
 
 /// Most recovery keys that were replaced. Receipts of destructions name them all.
 const MAX_RETIRED: usize = 1000;

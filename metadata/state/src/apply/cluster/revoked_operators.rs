@@ -13,7 +13,7 @@ use crate::reply::Refusal;
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{APPROVALS, ApprovalRow, DOWNTIME, DowntimeRow};
-use types::wire::certificates::CertificateRole;
+use messages::certificates::CertificateRole;
 
 /// Refuses a revoked operator, whose call may have been accepted just before the revocation.
 pub(in crate::apply) fn check(rows: &impl Rows, operator: u64) -> Result<(), ApplyError> {

@@ -14,7 +14,7 @@ use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{RING_KEY, RingRow, TOKEN_KEYS, TokenKeyRow};
 use bytes::Bytes;
-use types::wire::roles::MAX_USER_SESSION_SECONDS;
+use messages::roles::MAX_USER_SESSION_SECONDS;
 
 /// How long a token key counts after the next one was added: the longest session, and an hour for clocks that differ.
 const TOKEN_KEY_LASTS_MS: u64 = (MAX_USER_SESSION_SECONDS as u64 + 3600) * 1000;

@@ -9,10 +9,10 @@ use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{ROLES, RoleRow};
-use types::wire::metadata::WallTime;
-use types::wire::policies::{PolicyHolder, PolicyRefusal};
-use types::wire::roles::MAX_ROLES;
-use types::wire::shares::ShareHolder;
+use messages::metadata::WallTime;
+use messages::policies::{PolicyHolder, PolicyRefusal};
+use messages::roles::MAX_ROLES;
+use messages::shares::ShareHolder;
 
 /// Applies a command about roles. The level was checked.
 pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &RoleCommand) -> ApplyResult {

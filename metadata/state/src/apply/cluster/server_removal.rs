@@ -17,11 +17,11 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{DISKS, DRAINS, DrainRow, NODES, NodeRow, REPLACEMENTS};
+use messages::admin::ServerRole;
+use messages::metadata::WallTime;
 use std::collections::BTreeSet;
 use types::id::{DiskId, NodeId};
 use types::placement::{Disk, Group};
-use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
 
 pub(in crate::apply) fn remove_node(
     txn: &mut Txn<'_>,

@@ -6,8 +6,8 @@ use crate::apply::level_checks::require_cluster_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::CLUSTER_SETTINGS;
+use messages::approvals::ApprovalSubject;
 use types::cluster_settings::{Setting, SettingValue};
-use types::wire::approvals::ApprovalSubject;
 
 pub(super) fn set(
     txn: &mut Txn<'_>,

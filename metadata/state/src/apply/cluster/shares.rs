@@ -8,8 +8,8 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{ROLES, SHARE_RULES, USERS};
-use types::wire::policies::PolicyRefusal;
-use types::wire::shares::{ShareChange, ShareHolder, ShareRule};
+use messages::policies::PolicyRefusal;
+use messages::shares::{ShareChange, ShareHolder, ShareRule};
 
 pub(super) fn set(txn: &mut Txn<'_>, holder: &ShareHolder, change: ShareChange) -> ApplyResult {
     require_cluster_level(txn, feature_level::SHARES)?;

@@ -8,7 +8,7 @@ use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::KeptVersion;
-use types::wire::metadata::Versioning;
+use messages::metadata::Versioning;
 
 pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetAttributes) -> ApplyResult {
     level_checks::require_namespace_level(txn, feature_level::OBJECT_ACLS)?;

@@ -21,10 +21,10 @@ use crate::tables::{
     BLOBS, BUCKETS, BlobRow, BucketRow, ExtentRow, HeadRow, PARTS, PartRow, VERSION_IDS, VersionRow,
 };
 use bytes::Bytes;
+use messages::metadata::{Versioning, WallTime};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use types::id::{BlobId, VersionId};
-use types::wire::metadata::{Versioning, WallTime};
 
 pub(in crate::apply) fn copy_object(
     txn: &mut Txn<'_>,

@@ -30,10 +30,10 @@ use crate::tables::{
     Descending, DescriptionRow, INHERITED, KEPT_BY, KEPT_HEADS, LAST_GUARDS, NAMED_REVISIONS,
     NamedRevisionRow, NamespaceIdKind, TableKey, VERSION_IDS, VersionRow,
 };
+use messages::metadata::{DatasetIdentity, DatasetObjects, NameDataset, WallTime};
 use types::Label;
 use types::id::BucketId;
 use types::name::{BucketName, ObjectKey};
-use types::wire::metadata::{DatasetIdentity, DatasetObjects, NameDataset, WallTime};
 
 /// Most kept heads that one command clears.
 const CLEARED_PER_COMMAND: usize = 80;

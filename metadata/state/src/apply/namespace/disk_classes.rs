@@ -7,10 +7,10 @@ use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::BUCKETS;
+use messages::metadata::WallTime;
+use messages::recoding::RecodeGoal;
 use types::Profile;
 use types::id::BucketId;
-use types::wire::metadata::WallTime;
-use types::wire::recoding::RecodeGoal;
 
 pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClassCommand) -> ApplyResult {
     level_checks::require_namespace_level(txn, feature_level::STORAGE_CLASSES)?;

@@ -8,9 +8,9 @@ use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     DATASETS, HeadRow, KEPT_BY, KEPT_HEADS, KeptHeadRow, LAST_GUARDS, TAGS, VERSION_IDS, VersionRow,
 };
+use messages::metadata::DatasetObjects;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::DatasetObjects;
 
 /// Keeps what a key shows for the data set versions that have it, because the key shows something else from `revision`
 /// on. Returns whether there are any.

@@ -16,9 +16,9 @@ use crate::store::txn::Txn;
 use crate::tables::{
     BUCKETS, KeptVersion, LIFECYCLES, LifecyclePosition, MIRRORS, SealedRow, TAGS, UPLOAD_BYTES,
 };
+use messages::metadata::{AbortUpload, Bucket, BucketSetting, ObjectVersion, WallTime};
+use messages::recoding::RecodeGoal;
 use types::id::{BucketId, RequestId, SessionId};
-use types::wire::metadata::{AbortUpload, Bucket, BucketSetting, ObjectVersion, WallTime};
-use types::wire::recoding::RecodeGoal;
 use types::{Profile, StorageClass};
 
 /// No gateway asked for it, and nobody asks for the answer again.

@@ -9,7 +9,7 @@ use crate::queries::versions::FoundVersion;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{BUCKETS, KeptVersion, LockRow, RetentionRow};
-use types::wire::metadata::{LockChange, RetentionMode, SetBucketLock, Versioning};
+use messages::metadata::{LockChange, RetentionMode, SetBucketLock, Versioning};
 
 /// Gives a version a lock without any check. A restore does that with the locks from after the backup.
 pub(crate) fn restore_lock(txn: &mut Txn<'_>, mut found: FoundVersion, lock: LockRow) {

@@ -8,9 +8,9 @@ use crate::queries::versions::find_named;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::BUCKETS;
+use messages::metadata::ObjectVersion;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::ObjectVersion;
 
 /// Repeating this changes nothing. A lock refuses it, and a data set version keeps its object.
 pub(super) fn give_up(

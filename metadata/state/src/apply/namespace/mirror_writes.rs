@@ -17,10 +17,10 @@ use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     CARRY_OVERS, HEADS, HeadRow, LockRow, MIRRORS, REVISION, VERSION_IDS, VersionRow,
 };
+use messages::metadata::{LegalHold, LockChange, Versioning, WallTime};
 use types::StorageClass;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::{LegalHold, LockChange, Versioning, WallTime};
 
 /// Refuses what a client must not do with a mirror. Locks of its versions, and its settings, stay the owner's.
 pub(super) fn check_client_write(

@@ -20,7 +20,7 @@ use crate::reply::Refusal;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{CLOCK, KeptVersion, LockRow, RetentionRow};
-use types::wire::metadata::{Bucket, LegalHold, RetentionMode, WallTime};
+use messages::metadata::{Bucket, LegalHold, RetentionMode, WallTime};
 
 /// A version that may be deleted now. Only [`check_removal`] makes one.
 pub(super) struct RemovableVersion(FoundVersion);

@@ -13,10 +13,10 @@ use crate::store::txn::{Rows, ShortScans, Txn};
 use crate::tables::{
     BUCKETS, BlobRowLocation, BucketRow, ExtentRow, HEADS, HeadRow, VERSION_IDS, VersionRow,
 };
+use messages::metadata::{Versioning, WallTime};
 use types::id::BucketId;
 use types::name::ObjectKey;
 use types::size::ByteOffset;
-use types::wire::metadata::{Versioning, WallTime};
 
 pub(in crate::apply) fn commit(txn: &mut Txn<'_>, wall: WallTime, commit: &Commit) -> ApplyResult {
     let (bucket, place) = check_commit(txn, commit)?;

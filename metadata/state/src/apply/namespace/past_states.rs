@@ -26,8 +26,8 @@ use crate::tables::{
     AUTOMATIC, AutomaticRow, BUCKETS, DATASETS, DatasetRow, PAST_STATES, PAST_STATES_ENDED,
     PastStateRow, REVISION,
 };
+use messages::metadata::AUTOMATIC_VERSIONS;
 use types::id::BucketId;
-use types::wire::metadata::AUTOMATIC_VERSIONS;
 
 /// How long a recalled state keeps its name.
 const RECALLED_MS: u64 = 24 * 3_600_000;

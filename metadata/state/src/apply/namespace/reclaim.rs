@@ -23,10 +23,10 @@ use crate::tables::{
     BLOBS, BlobRow, BlobRowLocation, CONDEMNED_BLOBS, DEAD_BLOBS, GROUP_RUNS, GroupRunRow,
     INLINE_BLOBS, LEASES, REPAIRS, RETIRED_OF, SPENT_RUNS, TableKey,
 };
+use messages::upkeep::RunSlot;
 use types::id::{BlobId, ChunkId, GroupId};
 use types::manifest::ChunkRun;
 use types::profile::Profile;
-use types::wire::upkeep::RunSlot;
 
 /// Most rows that one command changes for the blobs that it condemns.
 pub const ROWS_PER_COMMAND: usize = 900;

@@ -13,10 +13,10 @@ use crate::tables::{
     BLOBS, BlobRow, BlobRowLocation, GROUP_EPOCHS, GROUP_RUNS, GroupRunRow, REPAIRS, RepairRow,
     TableKey,
 };
+use messages::upkeep::{CompletedRepair, MAX_TASKS, RunSlot};
 use types::id::{ChunkId, GroupId};
 use types::manifest::ChunkRun;
 use types::placement::Slot;
-use types::wire::upkeep::{CompletedRepair, MAX_TASKS, RunSlot};
 
 /// Most runs that one command walks over. Each takes two rows.
 pub const RUNS_PER_WALK: usize = 400;

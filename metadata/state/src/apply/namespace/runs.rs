@@ -6,6 +6,7 @@ use crate::reply::Refusal;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{GROUP_EPOCHS, GROUP_RUNS, GroupEpochRow, LEASES, LeaseRow, TableKey};
+use messages::metadata::WrittenRun;
 use std::collections::BTreeSet;
 use types::block::SEGMENT_BYTES;
 use types::id::{ChunkId, SessionId};
@@ -13,7 +14,6 @@ use types::manifest::ChunkRun;
 use types::placement::Slot;
 use types::profile::Profile;
 use types::size::ByteCount;
-use types::wire::metadata::WrittenRun;
 
 /// Most runs of one blob.
 pub const MAX_RUNS: usize = 256;

@@ -20,8 +20,8 @@ use crate::tables::{
     CLOCK, ClockRow, GATEWAY_SESSIONS, LEASES, LeaseRow, NamespaceIdKind, REPLIES, SESSION_EXPIRY,
     SESSIONS, SessionRow, TableKey,
 };
+use messages::metadata::{Session, WriteLease};
 use types::id::{ChunkId, LeaseId, NodeId, SessionId};
-use types::wire::metadata::{Session, WriteLease};
 
 /// How long a session lives without a renewal.
 pub const SESSION_TTL_MS: u64 = 60_000;

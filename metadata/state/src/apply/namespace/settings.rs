@@ -8,8 +8,8 @@ use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{BUCKET_SETTINGS, BUCKETS, LIFECYCLES, LifecycleRow};
+use messages::metadata::{Bucket, BucketSetting, StoredSetting};
 use types::id::BucketId;
-use types::wire::metadata::{Bucket, BucketSetting, StoredSetting};
 
 pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyResult {
     level_checks::require_namespace_level(txn, set.kind.feature_level())?;

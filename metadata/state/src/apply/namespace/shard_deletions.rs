@@ -13,11 +13,11 @@ use crate::tables::{
     DELETION_QUEUES, DeletionQueueRow, GROUP_EPOCHS, GROUP_RUNS, QUEUED_RUNS, QueuedRunRow,
     SHARD_DELETIONS, ShardDeletionRow,
 };
+use messages::upkeep::RunSlot;
 use types::id::{ChunkId, GroupId};
 use types::manifest::ChunkRun;
 use types::placement::Slot;
 use types::profile::Profile;
-use types::wire::upkeep::RunSlot;
 
 /// Rows that [`enqueue`] changes.
 pub(super) const ROWS_OF_QUEUING: usize = 2;

@@ -7,9 +7,9 @@ use super::recoding;
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{BLOBS, SHARED_BLOBS, SharedBlobRow, VERSION_IDS};
+use messages::recoding::RecodeGoal;
 use types::id::{BlobId, BucketId, VersionId};
 use types::profile::DiskClass;
-use types::wire::recoding::RecodeGoal;
 
 /// Bounds a row. A blob with more references stays where it is.
 const MAX_REFERENCES: usize = 1024;

@@ -18,11 +18,11 @@ use crate::store::txn::Txn;
 use crate::tables::{
     RECODINGS, RecodingId, STAGED_BLOBS, STAGINGS, StagedBlobRow, StagingRow, TableKey,
 };
+use messages::metadata::WallTime;
+use messages::recoding::RecodeGoal;
 use types::Profile;
 use types::id::{BlobId, BucketId};
 use types::profile::DiskClass;
-use types::wire::metadata::WallTime;
-use types::wire::recoding::RecodeGoal;
 
 /// Staged blobs that one command looks at. Each may take two rows.
 const BLOBS_PER_COMMAND: usize = 400;

@@ -8,7 +8,7 @@ use crate::command::{SetBucketTags, SetTags};
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{BUCKET_TAGS, KeptVersion};
-use types::wire::metadata::Versioning;
+use messages::metadata::Versioning;
 
 pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetTags) -> ApplyResult {
     let bucket = writable_bucket(txn, set.bucket, set.kek_version)?;

@@ -24,8 +24,8 @@ use crate::tables::{
     BUCKETS, DATASETS, DROPPED_DATASETS, KeptVersion, NAMED_REVISIONS, REPLIES, TableKey,
     prefix_end,
 };
+use messages::destruction::DestructionTarget;
 use types::id::BucketId;
-use types::wire::destruction::DestructionTarget;
 
 /// Most data set versions that one command removes.
 const MAX_DATASETS_REMOVED: usize = 50;

@@ -24,11 +24,11 @@ use crate::tables::{
     ManifestRow, PARTS, PartRow, PieceRow, SWEEPS, SweepKind, SweepRow, TableKey, UPLOAD_AGES,
     UPLOADS, UploadKey, UploadRow, VERSION_IDS, VersionRow, prefix_end,
 };
+use messages::metadata::{AbortUpload, Versioning, WallTime};
 use std::collections::BTreeMap;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteOffset;
-use types::wire::metadata::{AbortUpload, Versioning, WallTime};
 
 /// Most rows of one manifest, which hold 127 500 pieces. One command writes them all.
 pub const MAX_MANIFEST_ROWS: usize = 500;

@@ -26,11 +26,11 @@ use crate::tables::{
     BUCKET_USAGE, BUCKETS, BucketUsageRow, CountPosition, PARTS, TENANT_USAGE, TenantUsageRow,
     UPLOAD_BYTES, USAGE_COUNT, UploadKey, UsageCountRow,
 };
+use messages::metadata::{DatasetObjects, Versioning};
+use messages::usage::{ExceededQuota, Quota, QuotaChange, QuotaCheck, QuotaHolder, Usage};
 use types::id::{BucketId, TenantId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteCount;
-use types::wire::metadata::{DatasetObjects, Versioning};
-use types::wire::usage::{ExceededQuota, Quota, QuotaChange, QuotaCheck, QuotaHolder, Usage};
 
 /// Whether usage is kept. Until then no command changes a usage row, so servers that do not know usage stay equal.
 /// `KeepUsage` turns it on for all servers at one entry of the log.

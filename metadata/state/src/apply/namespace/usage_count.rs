@@ -19,9 +19,9 @@ use crate::tables::{
     BUCKET_USAGE, BUCKETS, CountPosition, HEADS, PARTS, TENANT_USAGE, TableKey, TenantUsageRow,
     UPLOAD_BYTES, UPLOADS, USAGE_COUNT, UploadKey, UsageCountRow, prefix_end,
 };
+use messages::usage::Usage;
 use types::id::{BucketId, TenantId};
 use types::size::ByteCount;
-use types::wire::usage::Usage;
 
 /// Most rows that one command reads, and so the most that it changes, its own rows aside.
 pub const MAX_ROWS_PER_COUNT: u32 = 900;

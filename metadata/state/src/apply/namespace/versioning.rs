@@ -13,9 +13,9 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{BUCKETS, MarkerRow, VERSION_IDS};
+use messages::metadata::{DeletedObject, ObjectVersion, SetVersioning, Versioning, WallTime};
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::{DeletedObject, ObjectVersion, SetVersioning, Versioning, WallTime};
 
 pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetVersioning) -> ApplyResult {
     level_checks::require_namespace_level(txn, feature_level::VERSIONS)?;

@@ -28,10 +28,10 @@ use crate::tables::{
     BucketRow, Descending, HEADS, HeadRow, KeptVersion, LockRow, MarkerRow, NULL_VERSIONS,
     OLD_VERSIONS, OldVersionRow, SWEEPS, SweepKind, SweepRow, VERSION_IDS, VersionRow,
 };
+use messages::metadata::Versioning;
+use messages::usage::Usage;
 use types::id::BucketId;
 use types::name::ObjectKey;
-use types::wire::metadata::Versioning;
-use types::wire::usage::Usage;
 
 /// What decides which versions a bucket keeps, and which ones its data sets do.
 #[derive(Clone, Copy)]

@@ -21,12 +21,12 @@ use crate::tables::{
     SITES, SiteSecret,
 };
 use crate::tables::{CONTACTS, ContactRow};
+use messages::approvals::ApprovalSubject;
+use messages::metadata::{DatasetIdentity, ExportRecord, WallTime};
+use messages::sites::{ExportApproval, ExportScope};
 use types::id::BucketId;
 use types::id::VersionId;
 use types::name::ObjectKey;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::metadata::{DatasetIdentity, ExportRecord, WallTime};
-use types::wire::sites::{ExportApproval, ExportScope};
 
 pub(super) fn approve(txn: &mut Txn<'_>, by: u64, scope: &ExportScope) -> ApplyResult {
     let site = SITES

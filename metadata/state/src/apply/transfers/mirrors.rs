@@ -32,11 +32,11 @@ use crate::tables::{
     MirrorWorkRow, RECEIVED, ReceivedRow,
 };
 use bytes::Bytes;
-use types::id::{BucketId, TransferId};
-use types::wire::metadata::{
+use messages::metadata::{
     BucketLock, DatasetIdentity, MirrorStage, NameDataset, Versioning, WallTime,
 };
-use types::wire::sites::Site;
+use messages::sites::Site;
+use types::id::{BucketId, TransferId};
 
 /// A transfer that may arrive.
 struct Admitted {

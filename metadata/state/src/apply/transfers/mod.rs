@@ -20,12 +20,12 @@ use crate::store::txn::Txn;
 use crate::tables::TableKey;
 use crate::tables::{AUTOMATIC, AutomaticRow, BUCKETS, CARRY_OVERS, SITE_SECRETS, SITES};
 use bytes::Bytes;
+use messages::approvals::ApprovalSubject;
+use messages::metadata::{DatasetIdentity, NameDataset, WallTime};
+use messages::sites::{MAX_SITES, Site};
 use sha2::{Digest, Sha256};
 use types::codec;
 use types::id::BucketId;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::metadata::{DatasetIdentity, NameDataset, WallTime};
-use types::wire::sites::{MAX_SITES, Site};
 
 /// How long a version stays after somebody has said that they read it.
 const HOLD_MS: u64 = 600_000;

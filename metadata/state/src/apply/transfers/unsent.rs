@@ -12,9 +12,9 @@ use crate::reply::{Refusal, Reply, TransferRefusal};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{EXPORTS, TableKey, UNSENT, UnsentAt, UnsentRow};
+use messages::metadata::LeftOutObject;
 use types::ClusterId;
 use types::id::BucketId;
-use types::wire::metadata::LeftOutObject;
 
 /// Most rows that a receipt looks at.
 const MAX_FORGOTTEN: usize = 500;

@@ -8,9 +8,9 @@ use crate::store::txn::Rows;
 use crate::tables::{
     CLEAN_VERSIONS, DELETION_HOLD, HashedObject, KEPT_HEADS, KeptVersion, TableKey, prefix_end,
 };
+use messages::destruction::DestructionTarget;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::destruction::DestructionTarget;
 
 /// The record that a destruction erases now.
 #[derive(Debug)]

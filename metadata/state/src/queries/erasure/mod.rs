@@ -11,11 +11,11 @@ use crate::tables::{
     HashedObject, HeadRow, KEPT_HEADS, KeptVersion, LAST_GUARDS, OldVersionRow, SealedRow, TAGS,
     TableKey, UPLOADS, prefix_end,
 };
+use messages::copies::{CopiedObject, KeySearch};
+use messages::metadata::ObjectVersion;
 use std::collections::BTreeSet;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::copies::{CopiedObject, KeySearch};
-use types::wire::metadata::ObjectVersion;
 
 /// The most keys of one table that a search for copies' keys reads at a time.
 const MAX_READ: usize = 5000;

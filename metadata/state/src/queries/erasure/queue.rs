@@ -13,10 +13,10 @@ use crate::tables::{
     BUCKETS, CLOCK, DELETION_HOLD, ERASURE_QUEUE, HashedObject, HeadRow, QueueKey, QueueStage,
     QueuedRow, TableKey,
 };
+use messages::destruction::DestructionTarget;
+use messages::metadata::{ObjectVersion, WallTime};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{ObjectVersion, WallTime};
 
 /// Most rows of one stage that are looked at together.
 pub const AT_ONCE: usize = 100;

@@ -8,12 +8,12 @@ use crate::queries::versions::find_named;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{BUCKETS, COPIES, HashedObject, TableKey, prefix_end};
+use messages::destruction::DestructionTarget;
+use messages::metadata::ObjectVersion;
+use messages::records::{MAX_RECORD_VERSIONS, RecordState, RecordVersion};
 use std::collections::{BTreeMap, BTreeSet};
 use types::id::{BucketId, VersionId};
 use types::name::{BucketName, ObjectKey};
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::ObjectVersion;
-use types::wire::records::{MAX_RECORD_VERSIONS, RecordState, RecordVersion};
 
 /// Most records of one version's copies that are searched for a successor.
 const MAX_COPIES_READ: usize = 5000;

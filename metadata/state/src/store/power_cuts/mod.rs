@@ -10,12 +10,12 @@ mod trace;
 use super::tests::{Dice, is_in_files, scratch};
 use super::*;
 use file_system::{FileSystem, Image};
+use messages::row_cache::RowEngine;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Write;
 use trace::Change;
 use types::ByteCount;
-use types::wire::row_cache::RowEngine;
 
 const TEST: &str = "store::power_cuts::a_power_cut_leaves_the_rows_of_a_whole_batch";
 const CHILD: &str = "STRONGROOM_TRACED_FOLDER";

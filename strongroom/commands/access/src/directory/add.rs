@@ -11,14 +11,14 @@ use client::RemoteMetadata;
 use host::process_end::Exit;
 use host::stdout::write_line;
 use identity::DirectoryClient;
+use messages::directories::{
+    Directory, DirectoryChange, DirectoryCheck, DirectorySecrets, UnusableRoles,
+};
+use messages::roles::Role;
+use messages::{AccountService, Directories};
 use serde_json::{Value, json};
 use std::path::Path;
 use types::LabelCatalogue;
-use types::wire::directories::{
-    Directory, DirectoryChange, DirectoryCheck, DirectorySecrets, UnusableRoles,
-};
-use types::wire::roles::Role;
-use types::wire::{AccountService, Directories};
 
 /// A file, beside what the cluster has.
 pub(super) struct Addition<'a> {
@@ -174,7 +174,7 @@ mod tests {
     use crate::directory::description::trust_policy;
     use crate::directory::file::tests::{LDAP, directory};
     use host::accounts::DEFAULT_TENANT;
-    use types::wire::metadata::WallTime;
+    use messages::metadata::WallTime;
 
     /// An operator learns of each role that would give nobody a session, or only a shorter one.
     #[test]

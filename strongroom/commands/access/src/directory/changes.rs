@@ -2,8 +2,8 @@
 
 use super::description::{rule_text, settings};
 use cli::output::display::printable;
+use messages::directories::{Directory, MappingRule};
 use types::LabelCatalogue;
-use types::wire::directories::{Directory, MappingRule};
 
 #[derive(Debug)]
 pub(super) struct Changes {

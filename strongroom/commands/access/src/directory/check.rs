@@ -5,12 +5,12 @@ use anyhow::{Context, Result};
 use cli::output::display::printable;
 use client::RemoteMetadata;
 use identity::DirectoryClient;
-use serde_json::{Value, json};
-use types::LabelCatalogue;
-use types::wire::Directories;
-use types::wire::directories::{
+use messages::Directories;
+use messages::directories::{
     Directory, DirectoryCheck, DirectorySource, LdapFlavour, UnusableRoles,
 };
+use serde_json::{Value, json};
+use types::LabelCatalogue;
 
 /// Who asks the directory.
 #[derive(Clone, Copy)]

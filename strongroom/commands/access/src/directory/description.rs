@@ -3,13 +3,13 @@
 
 use cli::output::display::table;
 use host::duration::exact_duration;
-use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
-use types::LabelCatalogue;
-use types::wire::directories::{
+use messages::directories::{
     ApprovedDirectory, Directory, DirectorySource, KeySetPlace, LdapFlavour, LdapSettings,
     MappingRule, OpenIdSettings, PublicDocument, UnusableRoles,
 };
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use types::LabelCatalogue;
 
 type Settings = Vec<(&'static str, String)>;
 

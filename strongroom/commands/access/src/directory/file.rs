@@ -7,15 +7,15 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use cli::client::label_names::LabelArg;
 use host::duration::parse_duration;
 use host::files::read_text;
+use messages::accounts::AccessKeySecret;
+use messages::directories::{
+    Directory, DirectorySecrets, DirectorySource, KeySetPlace, LdapFlavour, LdapSettings,
+    LoginClient, MappingRule, OpenIdSettings, PublicDocument,
+};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use toml::Value;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::directories::{
-    Directory, DirectorySecrets, DirectorySource, KeySetPlace, LdapFlavour, LdapSettings,
-    LoginClient, MappingRule, OpenIdSettings, PublicDocument,
-};
 use types::{Label, LabelCatalogue};
 use zeroize::Zeroizing;
 

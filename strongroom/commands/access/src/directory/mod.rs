@@ -28,12 +28,12 @@ use description::{approved_json, described, role_advice, seconds_text, with_role
 use host::duration::readable_duration;
 use host::process_end::Exit;
 use host::stdout::write_line;
+use messages::approvals::ApprovalSubject;
+use messages::directories::ApprovedDirectory;
+use messages::{Approvals, Directories};
 use serde_json::json;
 use std::path::PathBuf;
 use types::LabelCatalogue;
-use types::wire::approvals::ApprovalSubject;
-use types::wire::directories::ApprovedDirectory;
-use types::wire::{Approvals, Directories};
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -11,9 +11,9 @@ use cli::output::json_text::{write_done, write_json};
 use client::RemoteMetadata;
 use host::process_end::Exit;
 use host::stdout::write_line;
+use messages::Directories;
+use messages::directories::{Directory, DirectoryCheck, DirectorySource};
 use serde_json::json;
-use types::wire::Directories;
-use types::wire::directories::{Directory, DirectoryCheck, DirectorySource};
 
 pub(super) async fn all(servers: &RemoteMetadata, directory: &Directory, json: bool) -> Result<()> {
     let name = &directory.name;

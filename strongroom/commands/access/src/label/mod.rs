@@ -9,11 +9,11 @@ use cli::output::display::table;
 use cli::output::json_text::{write_json, write_json_with_names};
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::LabelNames;
+use messages::labels::{GuardedChange, LabelLoad};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use types::label_catalogue::{LabelEntry, LabelKind};
-use types::wire::LabelNames;
-use types::wire::labels::{GuardedChange, LabelLoad};
 use types::{Label, LabelCatalogue};
 
 #[derive(clap::Args)]

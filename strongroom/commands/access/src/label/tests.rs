@@ -2,7 +2,7 @@
 
 use super::file::parse;
 use super::*;
-use types::wire::labels::GuardedChange;
+use messages::labels::GuardedChange;
 
 const PLAIN: &str = include_str!("../../../../../examples/labels/plain.toml");
 const NATO: &str = include_str!("../../../../../examples/labels/nato.csv");

@@ -8,10 +8,10 @@ use cli::client::label_names::composed;
 use host::stdout::write_line;
 use host::terminal::printable;
 use host::typed_secret;
+use messages::sign_in::LoginMethod;
 use s3_endpoint::{LoginStore, is_bad_certificate};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::time::{Duration, Instant};
-use types::wire::sign_in::LoginMethod;
 use zeroize::Zeroizing;
 
 const MAX_LINE_BYTES: usize = 4096;

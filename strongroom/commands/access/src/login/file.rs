@@ -6,12 +6,12 @@
 use super::state::Login;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use host::files::{self, FileAccess};
+use messages::metadata::WallTime;
 use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io::ErrorKind;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use types::wire::metadata::WallTime;
 use zeroize::Zeroizing;
 
 const FOLDER: &str = ".strongroom/logins";

@@ -33,9 +33,9 @@ use holder::{Holder, Spellings, is_spelling};
 use host::date::now;
 use host::stdout::write_line;
 use host::terminal::printable;
+use messages::sign_in::SignInRefusal;
 use profile::AwsProfile;
 use state::Login;
-use types::wire::sign_in::SignInRefusal;
 
 const DEFAULT_PROFILE: &str = "strongroom";
 const MAX_PROFILE_NAME: usize = 64;

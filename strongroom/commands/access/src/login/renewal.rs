@@ -10,10 +10,10 @@ use super::sts;
 use anyhow::{Result, bail, ensure};
 use host::date::now;
 use host::stdout::write_exact;
+use messages::trail::shown_time;
 use s3_endpoint::LoginStore;
 use serde_json::json;
 use std::time::{Duration, Instant};
-use types::wire::trail::shown_time;
 
 /// How long an expired session is tried to be renewed. With the last attempt, this stays below the minute that the Go
 /// SDK and our own commands give a program.

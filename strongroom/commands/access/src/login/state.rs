@@ -5,10 +5,10 @@
 
 use super::holder::{Holder, Spellings};
 use anyhow::{Result, ensure};
+use messages::accounts::AccessKeySecret;
+use messages::metadata::WallTime;
 use s3_endpoint::LoginStore;
 use serde::{Deserialize, Serialize};
-use types::wire::accounts::AccessKeySecret;
-use types::wire::metadata::WallTime;
 
 /// With less than 15 minutes left, botocore starts the program again for each request. It then has to get a new session.
 const SDK_MARGIN_MS: u64 = 16 * 60_000;

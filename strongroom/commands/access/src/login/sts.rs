@@ -4,12 +4,12 @@ use super::state::{Outcome, Session, Ticket};
 use anyhow::{Context, Result};
 use host::date::now;
 use host::runtime::block_on;
+use messages::accounts::AccessKeySecret;
+use messages::metadata::WallTime;
+use messages::sign_in::{DeviceLogin, LoginMethod};
+use messages::trail::parse_time;
 use s3_endpoint::{LoginStore, S3Refusal, element};
 use std::time::Duration;
-use types::wire::accounts::AccessKeySecret;
-use types::wire::metadata::WallTime;
-use types::wire::sign_in::{DeviceLogin, LoginMethod};
-use types::wire::trail::parse_time;
 use zeroize::Zeroizing;
 
 /// A gateway waits 10 s for a directory. Before that, a hung gateway may have to be left.

@@ -7,8 +7,8 @@ use cli::output::json_text::{write_done, write_json};
 use client::RemoteMetadata;
 use host::accounts::DEFAULT_TENANT;
 use host::stdout::write_line;
-use types::wire::AccountService;
-use types::wire::policies::{PolicyChange, UserGroup};
+use messages::AccountService;
+use messages::policies::{PolicyChange, UserGroup};
 
 #[derive(Subcommand)]
 pub(crate) enum Action {

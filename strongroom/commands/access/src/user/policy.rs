@@ -6,9 +6,9 @@ use cli::output::display;
 use cli::output::json_text::{write_done, write_json};
 use client::RemoteMetadata;
 use host::stdout::{write_exact, write_line};
+use messages::AccountService;
+use messages::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 use std::path::{Path, PathBuf};
-use types::wire::AccountService;
-use types::wire::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 
 #[derive(clap::Args)]
 pub(crate) struct Holder {

@@ -6,12 +6,12 @@ use anyhow::{Context, Result, ensure};
 use cli::arguments::signed_text::read_signed_line;
 use hex::FromHex;
 use host::files;
+use messages::trail::{TrailCheckpoint, TrailHead};
 use rustls::pki_types::CertificateDer;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::Path;
 use types::NodeId;
-use types::wire::trail::{TrailCheckpoint, TrailHead};
 
 /// An end of the trail of each server that has signed one.
 pub(super) type Checkpoints = BTreeMap<NodeId, TrailHead>;

@@ -12,12 +12,12 @@ use cli::client::server_names::server_cell;
 use cli::output::display::{date, table};
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
+use messages::trail::GapRow;
 use metadata::TrailCheck;
 use reader::{Purpose, VerifiedTrails, read_trails};
 use report::ReportArgs;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use types::wire::trail::GapRow;
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result};
 use cli::client::s3_client::S3Client;
-use reqwest::Method;
-use types::wire::trail::{
+use messages::trail::{
     AuditFilter, AuditRow, BucketReportPage, GapRow, merge_requests, parse_time, shown_time,
 };
+use reqwest::Method;
 
 /// Asks for all pages. Returns the rows in the order of their times, and what is not covered.
 pub(super) fn ask_gateway(filter: &AuditFilter) -> Result<(Vec<AuditRow>, Vec<GapRow>)> {

@@ -11,15 +11,13 @@ use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use futures::future::BoxFuture;
 use host::metadata_connection::{MEMBERS, address_book};
+use messages::calls::{Call, RemoteServices, Transport};
+use messages::metadata::MetadataError;
+use messages::trail::{AuditFilter, AuditGap, GapCause, TrailPage, TrailPosition, WantedRecords};
+use messages::{AdminService, AuditTrails};
 use metadata::{RecordSelection, TrailCheck, TrailReading};
 use rpc::Channel;
 use std::collections::BTreeMap;
-use types::wire::calls::{Call, RemoteServices, Transport};
-use types::wire::metadata::MetadataError;
-use types::wire::trail::{
-    AuditFilter, AuditGap, GapCause, TrailPage, TrailPosition, WantedRecords,
-};
-use types::wire::{AdminService, AuditTrails};
 use types::{HostAddress, NodeId};
 
 /// What is known of all trails.

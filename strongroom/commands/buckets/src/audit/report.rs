@@ -11,11 +11,11 @@ use cli::output::display::{size, table};
 use cli::output::json_text::write_json;
 use host::date::parse_moment;
 use host::stdout::{write_data, write_line};
-use metadata::apply::DAY_MS;
+use messages::metadata::WallTime;
+use messages::trail::{AuditFilter, AuditRow, GapRow};
 use metadata::raft::time::wall_now;
 use s3_endpoint::S3Endpoint;
-use types::wire::metadata::WallTime;
-use types::wire::trail::{AuditFilter, AuditRow, GapRow};
+use types::lifecycle::DAY_MS;
 
 #[derive(clap::Args)]
 pub(super) struct ReportArgs {

@@ -3,12 +3,12 @@
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
+use messages::Destructions;
+use messages::copies::{CopyHolder, UNKNOWN_COPIES};
+use messages::destruction::DestructionTarget;
+use messages::metadata::MetadataError;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use types::wire::Destructions;
-use types::wire::copies::{CopyHolder, UNKNOWN_COPIES};
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::MetadataError;
 
 /// The copies of each target, outside of the buckets that are deleted as well.
 pub(super) struct FoundCopies {

@@ -7,14 +7,14 @@ use cli::arguments::signed_text::read_signed_line;
 use cli::output::display::{date, table};
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
+use messages::destruction::{DestructionReceipt, DestructionTarget};
+use messages::letters::ErasureAnswer;
+use messages::metadata::WallTime;
+use messages::records::{TargetFinding, TargetOutcome};
+use messages::sites::OutstandingExports;
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
 use std::path::Path;
-use types::wire::destruction::{DestructionReceipt, DestructionTarget};
-use types::wire::letters::ErasureAnswer;
-use types::wire::metadata::WallTime;
-use types::wire::records::{TargetFinding, TargetOutcome};
-use types::wire::sites::OutstandingExports;
 
 pub(super) fn verify(path: &Path, ca: &Path, as_json: bool) -> Result<()> {
     let ca = host::files::read_certificate(ca)?;
@@ -190,10 +190,10 @@ fn finding_rows(finding: &TargetFinding) -> Vec<Vec<String>> {
 mod tests {
     use super::*;
     use ca::{Authority, Role};
+    use messages::copies::CopyHolder;
+    use messages::destruction::ErasedBy;
+    use messages::metadata::{ListLine, ListSignature};
     use std::time::{SystemTime, UNIX_EPOCH};
-    use types::wire::copies::CopyHolder;
-    use types::wire::destruction::ErasedBy;
-    use types::wire::metadata::{ListLine, ListSignature};
     use types::{BucketId, ClusterId, NodeId};
 
     /// A receipt counts only unchanged, and signed by a metadata server of this authority. How an editor saves lines makes

@@ -11,13 +11,13 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::date::date;
 use host::stdout::write_line;
+use messages::copies::{KeySearch, UNKNOWN_COPIES};
+use messages::destruction::{DeletionPlan, DestructionTarget};
+use messages::metadata::{Bucket, MetadataError};
+use messages::records::RecordState;
+use messages::{Destructions, MetadataService};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use types::wire::copies::{KeySearch, UNKNOWN_COPIES};
-use types::wire::destruction::{DeletionPlan, DestructionTarget};
-use types::wire::metadata::{Bucket, MetadataError};
-use types::wire::records::RecordState;
-use types::wire::{Destructions, MetadataService};
 
 #[derive(clap::Args)]
 #[group(id = "where")]

@@ -8,15 +8,15 @@ use cli::client::label_names::LabelArg;
 use cli::output::display::{date, size, table};
 use client::RemoteMetadata;
 use host::duration::exact_duration;
+use messages::Destructions;
+use messages::MetadataService;
+use messages::destruction::{DeletionPlan, DestructionTarget, MAX_TARGETS};
+use messages::metadata::Bucket;
+use messages::records::MAX_RECORD_VERSIONS;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::str::FromStr;
 use types::server_names::shell_word as quoted;
-use types::wire::Destructions;
-use types::wire::MetadataService;
-use types::wire::destruction::{DeletionPlan, DestructionTarget, MAX_TARGETS};
-use types::wire::metadata::Bucket;
-use types::wire::records::MAX_RECORD_VERSIONS;
 use types::{BucketId, BucketName, ObjectKey, VersionId};
 
 #[derive(clap::Args)]

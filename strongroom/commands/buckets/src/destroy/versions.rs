@@ -4,12 +4,12 @@ use super::records::copies_of;
 use anyhow::{Context, Result, bail, ensure};
 use cli::output::display::{date, size, table};
 use client::RemoteMetadata;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{Bucket, EXACT_ERASURE_LEVEL, FILLER_NAME};
+use messages::records::{MAX_RECORD_VERSIONS, RecordState, RecordVersion};
+use messages::{Destructions, MetadataService};
 use std::collections::BTreeSet;
 use types::VersionId;
-use types::wire::destruction::DestructionTarget;
-use types::wire::metadata::{Bucket, EXACT_ERASURE_LEVEL, FILLER_NAME};
-use types::wire::records::{MAX_RECORD_VERSIONS, RecordState, RecordVersion};
-use types::wire::{Destructions, MetadataService};
 
 /// The most copies whose versions are listed.
 const MAX_LISTED_COPIES: usize = 50;
@@ -206,7 +206,7 @@ pub(super) fn describe(state: &RecordState) -> (String, String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::metadata::WallTime;
+    use messages::metadata::WallTime;
 
     /// Method: a key with two contents and a note. Of two contents that are gone, one became the second. The last is a guess.
     #[test]

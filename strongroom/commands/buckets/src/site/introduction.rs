@@ -7,15 +7,15 @@ use base64::engine::general_purpose::STANDARD;
 use cli::client::cluster::Cluster;
 use cli::client::label_names::names_at;
 use client::RemoteMetadata;
+use messages::Sites;
+use messages::recovery::RecoveryPublicKey;
+use messages::sites::{CaCertificate, Site, SiteIdentity};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::path::Path;
 use types::label_catalogue::LabelEntry;
-use types::wire::Sites;
-use types::wire::recovery::RecoveryPublicKey;
-use types::wire::sites::{CaCertificate, Site, SiteIdentity};
 use types::{ClusterId, LabelCatalogue, codec};
 
 /// It has no secret, but it has the names of all labels.

@@ -17,11 +17,11 @@ use host::duration::{exact_duration, parse_duration, readable_duration};
 use host::size::size;
 use host::stdout::write_line;
 use introduction::Introduction;
+use messages::metadata::Bucket;
+use messages::sites::{ExportApproval, ExportScope, LabelPair, RequestedErasure, Site};
+use messages::{MetadataService, Sites};
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use types::wire::metadata::Bucket;
-use types::wire::sites::{ExportApproval, ExportScope, LabelPair, RequestedErasure, Site};
-use types::wire::{MetadataService, Sites};
 use types::{BucketId, BucketName, LabelCatalogue};
 
 #[derive(clap::Args)]

@@ -9,9 +9,9 @@ use client::RemoteMetadata;
 use cluster_status::status::disk_state_text;
 use gateway::{RemoveOrphansRequest, ReplaceRequest, ReplacementDisk};
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::admin::ServerRole;
 use types::size::MIB;
-use types::wire::AdminService;
-use types::wire::admin::ServerRole;
 use types::{ByteCount, DiskId, NodeId};
 
 #[derive(clap::Args)]

@@ -8,10 +8,10 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use cluster_status::healing::progress_text;
 use host::stdout::write_line;
-use types::wire::AdminService;
-use types::wire::admin::{DiskSlots, SlotDistribution, SlotMoveBlocker};
-use types::wire::healing::Progress;
-use types::wire::metadata::MetadataError;
+use messages::AdminService;
+use messages::admin::{DiskSlots, SlotDistribution, SlotMoveBlocker};
+use messages::healing::Progress;
+use messages::metadata::MetadataError;
 use types::wording::plural;
 
 #[derive(clap::Args)]

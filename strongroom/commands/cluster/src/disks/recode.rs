@@ -9,13 +9,13 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use cluster_status::recoding;
 use host::stdout::write_line;
+use messages::Recodings;
+use messages::recoding::{RecodeGoal, Recoding, RecodingStatus};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use types::profile::DiskClass;
 use types::server_names::ServerNames;
-use types::wire::Recodings;
-use types::wire::recoding::{RecodeGoal, Recoding, RecodingStatus};
 use types::{BucketId, BucketName, Profile};
 
 /// Between two looks at a recoding that is waited for.

@@ -7,9 +7,9 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use cluster_status::healing;
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::usage::LimitChange;
 use types::ByteCount;
-use types::wire::AdminService;
-use types::wire::usage::LimitChange;
 
 #[derive(clap::Args)]
 pub struct Options {

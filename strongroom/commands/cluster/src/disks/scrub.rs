@@ -11,10 +11,10 @@ use client::{BeginScrubError, ScrubReport, UnresponsiveNode};
 use gateway::ScrubRequest;
 use host::stdout::write_line;
 use indicatif::HumanDuration;
+use messages::scrub::{DiskScrubStatus, ScrubError, ScrubState};
 use std::fmt::Write as _;
 use std::time::Duration;
 use types::DiskId;
-use types::wire::scrub::{DiskScrubStatus, ScrubError, ScrubState};
 
 #[derive(clap::Args)]
 pub struct Options {

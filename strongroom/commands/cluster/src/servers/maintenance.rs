@@ -9,10 +9,10 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::duration::parse_duration;
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::admin::ServerRole;
+use messages::healing::{Maintenance, MaintenanceScope, Seconds};
 use std::time::Duration;
-use types::wire::AdminService;
-use types::wire::admin::ServerRole;
-use types::wire::healing::{Maintenance, MaintenanceScope, Seconds};
 
 #[derive(clap::Args)]
 pub struct Options {

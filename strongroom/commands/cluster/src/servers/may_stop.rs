@@ -9,13 +9,13 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::process_end::Exit;
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::metadata::MetadataError;
+use messages::shard_store::{DiskReport, DiskState};
+use messages::stopping::{StopAnswer, StopQuestion};
 use serde_json::json;
 use std::time::{Duration, Instant};
 use types::NodeId;
-use types::wire::AdminService;
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::{DiskReport, DiskState};
-use types::wire::stopping::{StopAnswer, StopQuestion};
 use types::wording::plural;
 
 /// Between two questions of a command that waits.

@@ -11,11 +11,11 @@ use cli::output::json_text::{write_done, write_json, write_json_with_names};
 use client::RemoteMetadata;
 use host::process_end::Exit;
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::admin::{DiskSlots, ServerInfo, UnreadableObject};
+use messages::metadata::MetadataError;
 use serde_json::json;
 use types::server_names::{SERVER_NAME_RULE, is_server_name};
-use types::wire::AdminService;
-use types::wire::admin::{DiskSlots, ServerInfo, UnreadableObject};
-use types::wire::metadata::MetadataError;
 use types::{DiskId, LabelCatalogue, NodeId};
 
 /// Objects that are named to people. All are counted, and `--json` names all.

@@ -8,11 +8,11 @@ use cli::output::display::table;
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::Approvals;
+use messages::approvals::{ApprovalRequest, ApprovalSubject};
 use serde_json::{Value, json};
 use types::NodeId;
 use types::cluster_settings::{Setting, SettingChange, SettingValue, SettingsReport};
-use types::wire::Approvals;
-use types::wire::approvals::{ApprovalRequest, ApprovalSubject};
 
 #[derive(clap::Args)]
 pub struct Options {

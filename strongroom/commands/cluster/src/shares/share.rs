@@ -8,12 +8,12 @@ use cli::output::display::{size, table};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::UsageService;
+use messages::accounts::is_user_name;
+use messages::shares::{Measures, ShareChange, ShareHolder, ShareRule};
+use messages::usage::LimitChange;
 use serde_json::{Value, json};
 use types::TenantId;
-use types::wire::UsageService;
-use types::wire::accounts::is_user_name;
-use types::wire::shares::{Measures, ShareChange, ShareHolder, ShareRule};
-use types::wire::usage::LimitChange;
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -8,15 +8,15 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::{write_exact, write_line};
 use host::terminal::printable_lines;
+use messages::UsageService;
+use messages::metadata::MetadataError;
+use messages::shares::{
+    PersonTraffic, RECENT, REPORT_INTERVAL, ShareOverview, TrafficCounts, TrafficRow,
+};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
-use types::wire::UsageService;
-use types::wire::metadata::MetadataError;
-use types::wire::shares::{
-    PersonTraffic, RECENT, REPORT_INTERVAL, ShareOverview, TrafficCounts, TrafficRow,
-};
 
 /// Moves the cursor to the top, and erases what is below it.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[J";
@@ -262,7 +262,7 @@ fn a_second(count: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::shares::ShareHolder;
+    use messages::shares::ShareHolder;
     use types::{BucketId, TenantId};
 
     fn row(user: ShareHolder, job: &str, bucket: u64, requests: u64) -> TrafficRow {

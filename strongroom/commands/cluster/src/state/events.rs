@@ -9,9 +9,9 @@ use client::RemoteMetadata;
 use host::date::exact_date;
 use host::duration::exact_duration;
 use host::stdout::write_line;
+use messages::EventLog;
+use messages::events::{EventKind, KEPT_EVENTS, LoggedEvent, MAX_LISTED_EVENTS};
 use serde_json::{Value, json};
-use types::wire::EventLog;
-use types::wire::events::{EventKind, KEPT_EVENTS, LoggedEvent, MAX_LISTED_EVENTS};
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -7,13 +7,13 @@ use client::RemoteMetadata;
 use cluster_status::checkup;
 use cluster_status::status::{ClusterStatus, disk_state_text};
 use cluster_status::verdict::Verdict;
+use messages::AdminService;
+use messages::admin::MetadataMember;
+use messages::metadata::MetadataError;
+use messages::shard_store::{DiskReport, DiskState};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use types::DiskId;
-use types::wire::AdminService;
-use types::wire::admin::MetadataMember;
-use types::wire::metadata::MetadataError;
-use types::wire::shard_store::{DiskReport, DiskState};
 
 /// Between two looks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,14 +8,14 @@ use cli::output::display::table;
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
+use messages::JobList;
+use messages::healing::Seconds;
+use messages::jobs::{JobRecord, JobState, ServerJobs};
+use messages::metadata::MetadataError;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use types::NodeId;
-use types::wire::JobList;
-use types::wire::healing::Seconds;
-use types::wire::jobs::{JobRecord, JobState, ServerJobs};
-use types::wire::metadata::MetadataError;
 use types::wording::short_list;
 
 /// A line names so many servers.
@@ -131,8 +131,8 @@ fn error_text(job: &JobRecord) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::wire::admin::ServerRole;
-    use types::wire::jobs::JobError;
+    use messages::admin::ServerRole;
+    use messages::jobs::JobError;
 
     #[test]
     fn a_hundred_servers_take_a_few_lines_and_failures_come_first() {

@@ -10,13 +10,13 @@ use cli::output::json_text::write_json;
 use host::files::{self, FileAccess};
 use host::server_folder::ServerFolder;
 use host::stdout::write_line;
+use messages::admin::ServerRole;
+use messages::metadata::WallTime;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, thread};
-use types::wire::admin::ServerRole;
-use types::wire::metadata::WallTime;
 
 /// Files of the bundle, and the commands that fill them.
 const ANSWERS: [(&str, &[&str]); 10] = [

@@ -11,10 +11,10 @@
 use anyhow::{Context, Result, bail, ensure};
 use blahaj::Sharks;
 use host::typed_secret;
+use messages::recovery::RecoveryKeyId;
 use seal::recovery::RecoveryKey;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use types::wire::recovery::RecoveryKeyId;
 use zeroize::Zeroizing;
 
 /// Bytes of a share before x.
@@ -75,7 +75,7 @@ impl KeyReader {
     fn add_file(&mut self, file: &Path) -> Result<()> {
         let bytes = Zeroizing::new(std::fs::read(file)?);
         // Whatever is not UTF-8 can only be in a comment.
-        let text = gateway::decode_text(&bytes)
+        let text = types::text::decode_text(&bytes)
             .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
         let text = Zeroizing::new(text);
         for (number, line) in (1..).zip(text.lines()) {

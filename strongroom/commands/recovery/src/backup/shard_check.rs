@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use cli::client::unreadable_objects::{MAX_NAMED, object_lines};
+use messages::admin::UnreadableObject;
+use messages::inventory::DiskInventory;
 use metadata::{ShardInventory, Store};
 use serde::Serialize;
 use types::DiskId;
-use types::wire::admin::UnreadableObject;
-use types::wire::inventory::DiskInventory;
 
 #[derive(Serialize)]
 pub struct ShardCheck {

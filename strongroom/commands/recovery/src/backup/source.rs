@@ -7,6 +7,7 @@
 use super::kept_keys::KeptKeys;
 use anyhow::{Context, Result, bail, ensure};
 use host::date::date;
+use messages::metadata::WallTime;
 use metadata::ClusterKeys;
 use metadata::raft::{
     BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, is_log_file,
@@ -19,7 +20,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
-use types::wire::metadata::WallTime;
 use zeroize::Zeroizing;
 
 /// The backup that an operator has named, among those beside it.

@@ -5,13 +5,13 @@ use super::source::OpenedBackup;
 use anyhow::{Context, Result};
 use host::config_file::read_config;
 use host::server_folder::ServerFolder;
+use messages::admin::ServerRole;
 use metadata::raft::{BackupBuilder, BlockSealer, LogPosition, is_row_file};
 use server::role::shared_settings::SharedSettings;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use types::ClusterId;
-use types::wire::admin::ServerRole;
 
 /// How `metadata set-aside` names the folder of an old server.
 const SET_ASIDE: &str = "before-restore-";

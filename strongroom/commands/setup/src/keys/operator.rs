@@ -7,8 +7,8 @@ use cli::output::display::{date, table};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
-use types::wire::AdminService;
-use types::wire::certificates::{CertificateInfo, CertificateRole};
+use messages::AdminService;
+use messages::certificates::{CertificateInfo, CertificateRole};
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -6,10 +6,10 @@ use host::connection_file::ConnectionFile;
 use host::files::{self, FileAccess};
 use host::server_folder::ServerFolder;
 use host::stdout::write_line;
+use messages::admin::ServerRole;
 use server::role::metadata_args::MetadataArgs;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use types::wire::admin::ServerRole;
 use types::{ClusterId, HostAddress, NodeId};
 
 /// Days for which the first operator's certificate is valid. Commands renew it in time.
@@ -75,7 +75,7 @@ impl Options {
         ensure_reachable(self.address())?;
         let home = ServerFolder::make(&self.data)?;
         ensure!(
-            !home.keys().secrets.exists() && !home.log().exists(),
+            !home.secrets().exists() && !home.log().exists(),
             "{} holds an unfinished server; remove the folder, then run the command again",
             home.folder().display()
         );

@@ -6,9 +6,9 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use gateway::{AddedNode, GroupCount};
 use host::stdout::write_line;
+use messages::AdminService;
 use types::Profile;
 use types::profile::DiskClass;
-use types::wire::AdminService;
 
 #[derive(clap::Args)]
 pub struct Options {

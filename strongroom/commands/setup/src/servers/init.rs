@@ -6,6 +6,7 @@
 use super::first_server::{self, FirstServer};
 use anyhow::{Result, ensure};
 use ca::Authority;
+use messages::admin::ServerSettings;
 use metadata::server_secrets::{AuthorityKey, ServerSecrets};
 use root_key::write_server_secrets;
 use server::role::metadata::{RunningMetadataServer, SharedProcess};
@@ -13,7 +14,6 @@ use server::role::metadata_args::MetadataArgs;
 use server::role::metadata_settings::MetadataSettings;
 use server::role::random_cluster_id;
 use std::path::Path;
-use types::wire::admin::ServerSettings;
 use types::{NodeId, Profile};
 
 /// The first id that the metadata issues.

@@ -15,6 +15,8 @@ use host::files::{self, FileAccess};
 use host::metadata_connection::connect_metadata;
 use host::server_folder::ServerFolder;
 use host::stdout::write_line;
+use messages::EnrolmentService;
+use messages::admin::{EnrolRequest, EnrolResponse, ServerKeys, ServerRole};
 use metadata::server_secrets::{AuthorityKey, ServerSecrets};
 use root_key::write_server_secrets;
 use seal::{RingKey, StorageKey};
@@ -26,8 +28,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read;
 use std::path::PathBuf;
-use types::wire::EnrolmentService;
-use types::wire::admin::{EnrolRequest, EnrolResponse, ServerKeys, ServerRole};
 use types::{HostAddress, NodeId};
 use zeroize::Zeroizing;
 

@@ -10,9 +10,9 @@ use cli::output::json_text::{write_json, write_json_with_names};
 use client::RemoteMetadata;
 use host::files::{self, FileAccess};
 use host::stdout::write_line;
+use messages::AdminService;
+use messages::admin::{ServerRole, TokenInfo};
 use std::path::PathBuf;
-use types::wire::AdminService;
-use types::wire::admin::{ServerRole, TokenInfo};
 
 #[derive(clap::Args)]
 pub struct Options {

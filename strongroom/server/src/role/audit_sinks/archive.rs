@@ -20,7 +20,10 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use metadata::apply::DAY_MS;
+use messages::accounts::{AccessKeyState, Credential};
+use messages::metadata::WallTime;
+use messages::trail::{AuditKind, AuditRecord, AuditRow, shown_time};
+use messages::{AccountService, MetadataService};
 use metadata::raft::time::wall_now;
 use metadata::{AuditSink, MetadataServer};
 use reqwest::{Method, StatusCode, Url};
@@ -30,10 +33,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use types::cluster_settings::Setting;
-use types::wire::accounts::{AccessKeyState, Credential};
-use types::wire::metadata::WallTime;
-use types::wire::trail::{AuditKind, AuditRecord, AuditRow, shown_time};
-use types::wire::{AccountService, MetadataService};
+use types::lifecycle::DAY_MS;
 use types::{BucketName, Label, LabelCatalogue, NodeId};
 
 /// A file has at most so many records.

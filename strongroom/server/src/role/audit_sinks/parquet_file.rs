@@ -1,14 +1,14 @@
 //! Audit records as a Parquet file. `docs/stewarding/audit.md` has the columns.
 
 use anyhow::{Context, Result};
+use messages::metadata::WallTime;
+use messages::trail::AuditRow;
 use parquet::basic::Compression;
 use parquet::data_type::{ByteArray, ByteArrayType, Int64Type};
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter};
 use parquet::schema::parser::parse_message_type;
 use std::sync::Arc;
-use types::wire::metadata::WallTime;
-use types::wire::trail::AuditRow;
 
 /// Readers skip whole groups by the least and the greatest value of a column.
 const ROWS_IN_GROUP: usize = 20_000;

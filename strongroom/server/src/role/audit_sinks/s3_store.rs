@@ -9,6 +9,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::FutureExt;
+use messages::metadata::WallTime;
+use messages::trail::{parse_time, shown_time};
 use metadata::trail::{StoreFuture, TrailStore};
 use parking_lot::Mutex;
 use reqwest::{Method, StatusCode};
@@ -18,8 +20,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use types::wire::metadata::WallTime;
-use types::wire::trail::{parse_time, shown_time};
 use types::{ByteCount, ByteOffset};
 
 /// The endpoint is made anew after so long, so that a new address or authority in the files counts.

@@ -13,6 +13,8 @@ use anyhow::{Context, Result, bail};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use host::pem_files::certificate_chain;
+use messages::AccountService;
+use messages::trail::{AuditKind, AuditRecord, AuditRow};
 use metadata::{AuditSink, MetadataServer};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
@@ -29,8 +31,6 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use types::wire::AccountService;
-use types::wire::trail::{AuditKind, AuditRecord, AuditRow};
 use types::{HostAddress, Label, LabelCatalogue, NodeId};
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);

@@ -3,10 +3,10 @@
 use super::*;
 use crate::recovery::disk_copy::format::AnchorTerms;
 use ca::{Authority, Identity, Role};
+use messages::disk_copy::CopyEpoch;
 use metadata_core::server_secrets::AuthorityKey;
 use metadata_raft::LogEntries;
 use types::NodeId;
-use types::wire::disk_copy::CopyEpoch;
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 const ALL: [u64; 6] = [1, 2, 3, 4, 5, 6];

@@ -1,5 +1,5 @@
 use super::*;
-use types::wire::shares::{PersonReport, ReportedRow, TrafficCounts};
+use messages::shares::{PersonReport, ReportedRow, TrafficCounts};
 
 const SECOND: Duration = Duration::from_secs(1);
 

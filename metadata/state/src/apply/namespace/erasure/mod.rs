@@ -27,9 +27,9 @@ use crate::tables::{
     BUCKETS, COPIES, CopyRow, ERASURE_QUEUE, HashedObject, QueueEnd, QueueKey, QueueStage,
     QueuedRow, TableKey, VERSION_IDS, prefix_end,
 };
+use messages::metadata::{ErasureObstacle, ObjectVersion};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{ErasureObstacle, ObjectVersion};
 
 /// Most delete markers that go with the last object version of their key.
 const MAX_MARKERS: usize = 50;

@@ -16,10 +16,10 @@ use crate::tables::{
     BUCKETS, COPIES, ERASED_VERSIONS, ERASURE_OUTCOMES, ERASURE_QUEUE, HashedObject, OutcomeRow,
     QueueEnd, QueueKey, QueueStage, QueuedRow, TableKey, prefix_end,
 };
+use messages::metadata::{ErasureObstacle, ObjectVersion};
+use messages::records::RemainingVersion;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
-use types::wire::metadata::{ErasureObstacle, ObjectVersion};
-use types::wire::records::RemainingVersion;
 
 /// Most remaining versions, and most buckets, that an outcome names.
 const MAX_REMAINING: usize = 20;

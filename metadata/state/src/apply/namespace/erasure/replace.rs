@@ -13,7 +13,7 @@ use crate::queries::versions::{find_named, find_object};
 use crate::reply::TransferRefusal;
 use crate::store::txn::Txn;
 use crate::tables::{LAST_GUARDS, SealedRow, TAGS, VERSION_IDS, VersionRow};
-use types::wire::metadata::ObjectVersion;
+use messages::metadata::ObjectVersion;
 
 /// Returns the revision of the change.
 pub(super) fn version(

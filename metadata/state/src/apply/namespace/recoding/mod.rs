@@ -30,7 +30,7 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{RECODE_TOTALS, RECODINGS, RecodeTotalsRow};
-use types::wire::metadata::WallTime;
+use messages::metadata::WallTime;
 
 /// Most buckets or blobs that one command names.
 pub const ITEMS_PER_COMMAND: usize = 200;

@@ -10,9 +10,9 @@ use crate::tables::{
     BLOBS, BlobRowLocation, HeadRow, QueuedBlobRow, QueuedVersionRow, RECODE_FAILURES,
     RECODE_QUEUE, RECODE_VERSIONS, RECODINGS, RecodingId,
 };
+use messages::recoding::{BlobTally, RecodeFailure, RecodeGoal};
 use types::id::{BlobId, BucketId};
 use types::size::ByteCount;
-use types::wire::recoding::{BlobTally, RecodeFailure, RecodeGoal};
 
 /// Most object versions whose parts one command queues.
 const VERSIONS_PER_COMMAND: usize = 100;

@@ -17,8 +17,8 @@ use crate::tables::{
     BLOBS, BlobRow, BlobRowLocation, DEAD_BLOBS, DeadBlobRow, RETIRED_BLOBS, RETIRED_OF,
     RetiredBlobRow, TableKey,
 };
+use messages::recoding::stored_bytes;
 use types::id::BlobId;
-use types::wire::recoding::stored_bytes;
 
 /// Rows that a release changes: both rows of the retired blob, its death, and the totals.
 const ROWS_OF_RELEASE: usize = 4;

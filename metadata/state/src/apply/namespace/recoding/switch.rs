@@ -15,8 +15,8 @@ use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BLOBS, BlobRow, BlobRowLocation, DEAD_BLOBS, DeadBlobRow, NamespaceIdKind, RECODINGS,
 };
+use messages::recoding::RecodedBlob;
 use types::id::BlobId;
-use types::wire::recoding::RecodedBlob;
 
 /// A repeated command is refused, because its runs overlap those that the first has written.
 pub(super) fn switch(txn: &mut Txn<'_>, recoded: &RecodedBlob) -> Result<(), ApplyError> {

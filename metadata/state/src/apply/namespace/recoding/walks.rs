@@ -11,11 +11,11 @@ use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BUCKET_USAGE, BUCKETS, DATASETS, RECODINGS, RecodingId, RecodingRow, RecodingWalk,
 };
+use messages::metadata::{Bucket, WallTime};
+use messages::recoding::{BlobTally, RecodeGoal};
 use types::StorageClass;
 use types::id::{BlobId, BucketId};
 use types::size::ByteCount;
-use types::wire::metadata::{Bucket, WallTime};
-use types::wire::recoding::{BlobTally, RecodeGoal};
 
 /// For how long after the beginning of a recoding uploads may still have the bucket's former profile. Their data keys
 /// expire long before.

@@ -3,15 +3,15 @@
 use super::translate::translate;
 use super::{Accounts, Group, Policies};
 use anyhow::{Context, Result, ensure};
+use messages::accounts::is_user_name;
+use messages::policies::{
+    MAX_GROUP_POLICY_BYTES, MAX_GROUPS_OF_USER, MAX_USER_POLICY_BYTES, is_policy_name,
+};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use types::wire::accounts::is_user_name;
-use types::wire::policies::{
-    MAX_GROUP_POLICY_BYTES, MAX_GROUPS_OF_USER, MAX_USER_POLICY_BYTES, is_policy_name,
-};
 
 const NAMES: &str = "a name may only have letters, digits and +=,.@_-";
 const DISABLED: &str = "it is disabled";

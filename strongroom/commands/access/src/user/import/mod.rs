@@ -19,10 +19,10 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::accounts::DEFAULT_TENANT;
 use host::stdout::write_line;
+use messages::AccountService;
 use plan::{Plan, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use types::wire::AccountService;
 
 /// Documents by their names.
 type Policies = BTreeMap<String, String>;

@@ -4,10 +4,10 @@ use super::{Accounts, Policies};
 use anyhow::Result;
 use client::RemoteMetadata;
 use host::accounts::DEFAULT_TENANT;
+use messages::AccountService;
+use messages::policies::{PolicyChange, PolicyHolder, UserGroup};
 use std::collections::{BTreeMap, BTreeSet};
 use types::TenantId;
-use types::wire::AccountService;
-use types::wire::policies::{PolicyChange, PolicyHolder, UserGroup};
 
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,

@@ -1,0 +1,76 @@
+//! What sites tell each other about erasures (`docs/design/erasure.md`).
+//!
+//! ```text
+//! origin   erases --> request, in every letter --------------> answer is stored, request ends
+//! other               operators follow or decline --> answer, in every letter --> forgotten once no longer open
+//! ```
+//!
+//! A letter has everything that is pending, so letters may be lost or repeated.
+
+use super::metadata::RecordIdentity;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use types::id::{BucketId, ErasureRequestId};
+use types::name::ObjectKey;
+
+/// A signed line for one other site. Only that site's metadata servers can open its contents.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SiteLetter {
+    /// A random id. Like the next four, it is in hex.
+    pub letter: String,
+    /// The ids of the clusters.
+    pub from: String,
+    pub to: String,
+    /// The key of the letter, sealed for the site key.
+    pub key: String,
+    /// [`ErasureMail`], sealed under the key of the letter.
+    pub contents: String,
+    /// In seconds since 1970.
+    pub signed: u64,
+}
+
+/// The contents of a letter. The header of a transfer has the same.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasureMail {
+    /// The writer's bucket.
+    pub bucket: BucketId,
+    /// The reader's buckets from which that one has received transfers.
+    pub sources: Vec<BucketId>,
+    /// As many as fit. Other letters have the others.
+    pub requests: Vec<ErasureRequest>,
+    /// All requests that have no answer yet. `None`: they are too many to list.
+    pub open: Option<Vec<ErasureRequestId>>,
+    pub answers: Vec<(ErasureRequestId, ErasureAnswer)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasureRequest {
+    pub id: ErasureRequestId,
+    pub key: ObjectKey,
+    pub member: Option<String>,
+    pub record: RecordIdentity,
+    /// The number of the destruction at the site that asks.
+    pub destruction: u64,
+    /// The last transfer to the reader that had no receipt then. It may still bring the record. 0: there was none.
+    pub under_way: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ErasureAnswer {
+    /// By the destruction with this number there. It is done, and no object under the key has the record.
+    Followed(u64),
+    Declined,
+    /// No object under the key has the record, and nobody has erased it there.
+    NotHeld,
+}
+
+impl fmt::Display for ErasureAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Followed(number) => write!(f, "has followed, with its destruction {number}"),
+            Self::Declined => f.write_str("has DECLINED"),
+            Self::NotHeld => f.write_str("does not have the object"),
+        }
+    }
+}
