@@ -11,7 +11,7 @@ use std::path::Path;
 
 const LIST: &str = include_str!("../feature_levels.txt");
 /// How many lines of the list have a released level. It changes only together with [`RELEASED`].
-const RELEASED_LINES: usize = 383;
+const RELEASED_LINES: usize = 421;
 
 /// Every command, table and feature in the sources is in the list, and the list has nothing else.
 #[test]
@@ -40,7 +40,7 @@ fn released_levels_are_frozen() {
             assert_eq!(value, level, "{item}");
         }
     }
-    // These have their value from the crate `types`.
+    // These have their value from the crate `messages`.
     let borrowed = [
         feature_level::BUCKET_FENCES,
         feature_level::RECODING,
@@ -49,6 +49,7 @@ fn released_levels_are_frozen() {
         feature_level::TRANSFERS,
     ];
     assert_eq!(borrowed, [8; 5]);
+    assert_eq!(feature_level::EXACT_ERASURES, 9);
 }
 
 fn listed() -> impl Iterator<Item = (u32, &'static str)> {
