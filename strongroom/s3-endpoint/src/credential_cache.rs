@@ -200,6 +200,11 @@ mod tests {
         let variables = Variables::of(&files);
         for (line, is_kept) in [
             ("sr login --credential-process --expect", true),
+            (
+                "sr  login --profile p '--credential-process' --expect",
+                true,
+            ),
+            ("cat 'a login --credential-process file'", false),
             ("cat", false),
         ] {
             let write = |end: &str| {

@@ -53,9 +53,14 @@ impl From<Identity> for CredentialSource {
 }
 
 impl CredentialSource {
-    /// Whether it begins with the line that `strongroom login` writes for one person, role and label.
+    /// Whether it begins with `strongroom login`, which is bound to one person, role and label.
     pub(super) fn is_login(&self) -> bool {
-        matches!(&self.identity, Identity::Process(line) if line.contains(" login --credential-process "))
+        let Identity::Process(line) = &self.identity else {
+            return false;
+        };
+        let words = shlex::split(line).unwrap_or_default();
+        let mut arguments = words.iter().skip_while(|word| *word != "login");
+        arguments.any(|word| word == "--credential-process")
     }
 
     pub(super) fn find(config: &AwsConfig) -> Result<Self> {
