@@ -3,6 +3,7 @@
 use http::{HeaderMap, HeaderName, HeaderValue};
 use s3s::{S3Error, S3ErrorCode};
 use std::borrow::Cow;
+use types::reason::Reason;
 
 /// Travels as the source of an [`S3Error`].
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +35,24 @@ pub(crate) fn invalid_argument(
 ) -> S3Error {
     let error = S3Error::with_message(S3ErrorCode::InvalidArgument, message);
     ErrorDetail::Argument(name).on(error)
+}
+
+/// An error whose response has the code of a reason.
+pub(crate) fn with_reason(error: S3Error, reason: Reason) -> S3Error {
+    with_header(
+        error,
+        HeaderName::from_static(Reason::HEADER),
+        reason_value(reason),
+    )
+}
+
+pub(crate) fn has_reason(error: &S3Error, reason: Reason) -> bool {
+    let code = error.headers().and_then(|all| all.get(Reason::HEADER));
+    code.is_some_and(|code| *code == reason.code())
+}
+
+pub(crate) fn reason_value(reason: Reason) -> HeaderValue {
+    HeaderValue::try_from(reason.code()).expect("letters")
 }
 
 /// An error whose response has a header.

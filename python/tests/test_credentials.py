@@ -98,8 +98,13 @@ def test_refused_credentials_are_fetched_again_once(
 @pytest.mark.parametrize("is_running", [False, True])
 @pytest.mark.parametrize(
     ("message", "patience", "error"),
-    [(LATE, 60, None), (LATE, 0, UnavailableError), (ENDED, 60, CredentialRetrievalError)],
-    ids=["late", "too late", "ended"],
+    [
+        ("other words [RenewalLate]", 60, None),
+        (LATE, 60, None),
+        (LATE, 0, UnavailableError),
+        (ENDED, 60, CredentialRetrievalError),
+    ],
+    ids=["by its code", "late", "too late", "ended"],
 )
 def test_only_a_login_that_is_still_good_is_waited_for(
     store: Store,

@@ -19,6 +19,7 @@
 //! | [`lifecycle`] | rules by which a bucket's objects expire |
 //! | [`cluster_settings`] | what is equal on all metadata servers |
 //! | [`codec`] | how all of that is encoded |
+//! | [`reason`] | codes of errors, for programs |
 //! | [`text`], [`wording`] | files as people save them; counts and lists in messages for people |
 //! | [`background`] | the mark of tasks and threads that a server cannot do without |
 //!
@@ -41,6 +42,7 @@ pub mod manifest;
 pub mod name;
 pub mod placement;
 pub mod profile;
+pub mod reason;
 pub mod secret;
 pub mod server_names;
 pub mod shard;

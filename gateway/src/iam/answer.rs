@@ -1,6 +1,7 @@
 //! XML answers and errors, as IAM and STS document them.
 
 use super::Api;
+use crate::error_details::reason_value;
 use crate::iso_date::iso_date;
 use crate::xml::escape;
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use messages::roles::MAX_SESSION_POLICY_BYTES;
 use messages::sign_in::SignInRefusal;
 use s3s::{Body, HttpResponse, S3Error, S3ErrorCode};
 use std::time::{Duration, UNIX_EPOCH};
+use types::reason::Reason;
 
 /// An element of an answer.
 pub(super) struct Element {
@@ -119,6 +121,7 @@ pub(super) struct IamError {
     status: StatusCode,
     code: &'static str,
     message: String,
+    reason: Option<Reason>,
 }
 
 impl IamError {
@@ -128,6 +131,7 @@ impl IamError {
             status,
             code,
             message,
+            reason: None,
         }
     }
 
@@ -215,7 +219,11 @@ impl IamError {
             "<ErrorResponse xmlns=\"{namespace}\"><Error><Type>{kind}</Type><Code>{code}</Code>\
              <Message>{message}</Message></Error><RequestId>{id}</RequestId></ErrorResponse>"
         );
-        document_response(self.status, document, id)
+        let mut response = document_response(self.status, document, id);
+        if let Some(code) = self.reason.map(reason_value) {
+            response.headers_mut().insert(Reason::HEADER, code);
+        }
+        response
     }
 }
 
@@ -257,7 +265,12 @@ impl From<SignInRefusal> for IamError {
             SignInRefusal::Pending => "AuthorizationPending",
             SignInRefusal::TooFast => "SlowDown",
             SignInRefusal::Unreachable => "IDPCommunicationError",
-            _ => return Self::denied(&refusal.to_string()),
+            _ => {
+                return Self {
+                    reason: (refusal == SignInRefusal::NoRule).then_some(Reason::NoRuleFits),
+                    ..Self::denied(&refusal.to_string())
+                };
+            }
         };
         Self::new(StatusCode::BAD_REQUEST, code, &refusal.to_string())
     }

@@ -220,6 +220,9 @@ async fn sessions_are_refused() {
         assert_eq!(reply.code(), code, "{what}: {}", reply.text());
         let has_secret = !reply.all("SecretAccessKey").is_empty();
         assert_eq!(has_secret, code.is_empty(), "{what}");
+        if what.starts_with("no rule") {
+            assert_eq!(reply.header("x-strongroom-reason"), Some("NoRuleFits"));
+        }
     }
 }
 

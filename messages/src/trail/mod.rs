@@ -24,9 +24,6 @@ use types::codec::is_default;
 use types::id::{BucketId, NodeId, VersionId};
 use types::label::Label;
 
-/// How the refusal to remove a metadata server begins while its trail is copied. The call has to be repeated.
-pub const HANDOVER_UNDER_WAY: &str = "its audit trail is being handed over";
-
 /// What a record is about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

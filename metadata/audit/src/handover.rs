@@ -10,8 +10,8 @@
 use crate::state::{Audit, CallAudit, HandoverProgress};
 use messages::metadata::MetadataError;
 use messages::trail::{
-    AuditKind, AuditRecord, HANDOVER_UNDER_WAY, Handover, HandoverPart, TrailPage, TrailPiece,
-    TrailPosition, TrailQuery,
+    AuditKind, AuditRecord, Handover, HandoverPart, TrailPage, TrailPiece, TrailPosition,
+    TrailQuery,
 };
 use metadata_core::peer_calls::{PeerPage, TRAIL_PAGE_PATH, TrailPageRequest};
 use metadata_raft::RaftNode;
@@ -20,6 +20,7 @@ use metadata_trail::chain::TrailFrame;
 use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use types::reason::Reason;
 use types::{NodeId, codec};
 
 /// How long one call copies. The caller repeats it.
@@ -87,10 +88,7 @@ impl Audit {
                 (None, Some(_)) => sleep(POLL_INTERVAL).await,
             }
             if began.elapsed() > STEP {
-                let (copied, all) = (progress.records, page.head.records);
-                let text =
-                    format!("{HANDOVER_UNDER_WAY}: {copied} of {all} records; repeat the command");
-                return Err(MetadataError::MembersUnchanged(text));
+                return Err(under_way(progress.records, page.head.records));
             }
         }
     }
@@ -259,6 +257,14 @@ pub(crate) async fn ask_peer(
     codec::decode(&answer.await?).map_err(|error| error.to_string())
 }
 
+/// Released commands cannot decode another variant. They show the text up to the semicolon.
+fn under_way(copied: u64, all: u64) -> MetadataError {
+    let tag = Reason::HandoverUnderWay.tag();
+    MetadataError::MembersUnchanged(format!(
+        "its audit trail is being handed over: {copied} of {all} records; repeat the command {tag}"
+    ))
+}
+
 fn unreadable(server: NodeId, why: &str) -> MetadataError {
     MetadataError::MembersUnchanged(format!(
         "{server} runs, but does not hand over its audit trail ({why}). If it runs an earlier build, upgrade it. To \
@@ -270,4 +276,18 @@ fn no_heir(server: NodeId) -> MetadataError {
     MetadataError::MembersUnchanged(format!(
         "{server} has an audit trail, and the leader has none that could take it over."
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_handover_under_way_has_its_code_after_the_released_text() {
+        let text = "its audit trail is being handed over: 1 of 2 records; repeat the command [HandoverUnderWay]";
+        assert_eq!(
+            under_way(1, 2),
+            MetadataError::MembersUnchanged(text.into())
+        );
+    }
 }

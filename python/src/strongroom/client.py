@@ -28,6 +28,7 @@ from strongroom.credentials import REFUSED
 from strongroom.errors import BrokenAnswerError
 from strongroom.memory_file import RequestBody
 from strongroom.outage import Outage, error_code, is_renewal_late, may_pass, status
+from strongroom.reasons import Reason
 from strongroom.response import Response
 from strongroom.session import Environment, environment, open_s3
 from strongroom.session import models as models
@@ -367,7 +368,7 @@ class Client:
         except ClientError as error:
             if not _is_refusal_of("BatchGetObjects", error):
                 raise
-            if error_code(error) == "InvalidRequest" and "unknown field `etag`" in str(error):
+            if error_code(error) == "InvalidRequest" and Reason.BatchEtagUnknown.is_in(error):
                 _without_etags[endpoint] = time.monotonic() + ASKED_AGAIN
                 return None
             refusal = error

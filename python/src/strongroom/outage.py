@@ -19,6 +19,7 @@ from botocore.exceptions import ConnectionError as NoConnectionError
 from urllib3.exceptions import HTTPError
 
 from strongroom.errors import BrokenAnswerError, UnavailableError
+from strongroom.reasons import Reason
 
 FIRST_PAUSE = 0.1
 LONGEST_PAUSE = 5.0
@@ -34,9 +35,6 @@ BROKEN = (
     ConnectionError,
     TimeoutError,
 )
-LOGIN_IS_GOOD = "The login is still good"
-"""How `strongroom login` tells an outage from the end of a login. botocore passes on only the text
-of a `credential_process`, not its exit code."""
 
 
 class Outage:
@@ -76,7 +74,7 @@ def may_pass(error: Exception) -> bool:
 
 def is_renewal_late(error: Exception) -> bool:
     """Whether a login's session has expired while the gateways or the directory were down."""
-    return isinstance(error, CredentialRetrievalError) and LOGIN_IS_GOOD in str(error)
+    return isinstance(error, CredentialRetrievalError) and Reason.RenewalLate.is_in(error)
 
 
 def error_code(error: ClientError) -> str:

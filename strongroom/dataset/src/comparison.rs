@@ -5,6 +5,7 @@ use super::listed_sum::ListedSum;
 use super::manifest;
 use super::matching::{ListedSums, MatchedFile, Spelling};
 use super::source::Source;
+use super::source::failures::is_erased;
 use super::spool::Spool;
 use super::workers::{run_all, with_progress};
 use anyhow::{Result, ensure};
@@ -63,7 +64,7 @@ pub(super) fn compare(
                 let name = &matched.file.name;
                 match source.reader(&matched.file, &[], &[]).next(1) {
                     // A version lists its note, and refuses to read it.
-                    Err(error) if format!("{error:#}").contains("erased for good") => findings.add(
+                    Err(error) if is_erased(&error) => findings.add(
                         Kind::Erased,
                         name,
                         "only its note is there, as in the manifest",

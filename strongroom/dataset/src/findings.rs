@@ -47,6 +47,8 @@ pub(super) enum Kind {
 pub(super) struct FileProblem {
     pub(super) kind: Kind,
     detail: String,
+    /// S3's code, if a store has refused the file.
+    pub(super) code: Option<String>,
 }
 
 /// Several threads add to it.
@@ -59,8 +61,12 @@ struct Collected {
 
 impl Kind {
     pub(super) fn because(self, detail: impl ToString) -> anyhow::Error {
-        let detail = detail.to_string();
-        FileProblem { kind: self, detail }.into()
+        self.with_code(None, detail)
+    }
+
+    pub(super) fn with_code(self, code: Option<String>, detail: impl ToString) -> anyhow::Error {
+        let (kind, detail) = (self, detail.to_string());
+        FileProblem { kind, detail, code }.into()
     }
 }
 

@@ -11,6 +11,7 @@ use reqwest::header::{HeaderMap, RETRY_AFTER};
 use serde::de::DeserializeOwned;
 use std::borrow::Cow;
 use std::time::Duration;
+use types::reason::Reason;
 
 /// Without a limit, no more memory than this is reserved on a store's word.
 const MAX_RESERVED_BYTES: usize = 64 << 20;
@@ -72,7 +73,7 @@ impl S3Refusal {
         Ok(Self::new(status, answer))
     }
 
-    fn new(status: StatusCode, S3Answer { headers, body }: S3Answer) -> Self {
+    pub fn new(status: StatusCode, S3Answer { headers, body }: S3Answer) -> Self {
         let body = String::from_utf8_lossy(&body);
         let text = |name| element(&body, name).filter(|text| !text.is_empty());
         let message = text("Message").or_else(|| text("Code"));
@@ -88,6 +89,12 @@ impl S3Refusal {
             has_new_credentials: false,
             message: shown(&message),
         }
+    }
+
+    /// Whether a gateway has refused for this reason.
+    pub fn has_reason(&self, reason: Reason) -> bool {
+        let code = self.headers.get(Reason::HEADER);
+        reason.is_in_response(code.map(|code| code.as_bytes()), &self.message)
     }
 
     /// Whether the same request may succeed a little later.

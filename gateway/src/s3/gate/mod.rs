@@ -38,7 +38,7 @@ use crate::auth::caller::{Requester, account_id};
 use crate::auth::signature::Identity;
 use crate::config::SharingConfig;
 use crate::fair::Meter;
-use crate::s3::protocol::error::{LOCKED, ToS3, is_of_named_key, undoes_lookup};
+use crate::s3::protocol::error::{ToS3, is_of_lock, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::request::Request;
 use access::{NO_CHANGE, Scope};
 use asker::Asker;
@@ -454,8 +454,7 @@ pub(crate) enum Sight {
 
 /// Whether an error closes something to a caller. The metadata servers record by themselves what a lock refuses.
 pub(crate) fn is_refusal(error: &S3Error) -> bool {
-    let is_forbidden =
-        error.status_code() == Some(StatusCode::FORBIDDEN) && error.message() != Some(LOCKED);
+    let is_forbidden = error.status_code() == Some(StatusCode::FORBIDDEN) && !is_of_lock(error);
     is_forbidden
         || is_of_named_key(error)
         || matches!(

@@ -42,7 +42,7 @@
 
 use super::storage_class;
 use super::version_headers::{deleted_error, marker_error};
-use crate::error_details::with_header;
+use crate::error_details::{has_reason, with_header, with_reason};
 use crate::http::body_error::BodyError;
 use client::{BucketError, DeleteError, GetError, KeyRefusal, ListError, PutError};
 use http::{HeaderValue, StatusCode, header};
@@ -51,10 +51,11 @@ use messages::usage::ExceededQuota;
 use s3s::{S3Error, S3ErrorCode, StdError, s3_error};
 use std::borrow::Cow;
 use std::error::Error;
+use types::reason::Reason;
 use types::size::ByteCount;
 
 /// The message if a lock forbids a change.
-pub(crate) const LOCKED: &str = "Access Denied because object protected by object lock.";
+const LOCKED: &str = "Access Denied because object protected by object lock.";
 
 const BUCKET_CHANGED: &str = "BucketChanged";
 /// The code for bytes that two operators have erased.
@@ -211,7 +212,9 @@ fn storage_full() -> S3Error {
 /// The answer if the metadata servers have refused a request. `error` is what the operation made of that.
 fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
     match refused {
-        MetadataError::VersionLocked => s3_error!(AccessDenied, "{LOCKED}"),
+        MetadataError::VersionLocked => {
+            with_reason(s3_error!(AccessDenied, "{LOCKED}"), Reason::ObjectLocked)
+        }
         MetadataError::BucketChanged => bucket_changed(),
         MetadataError::BucketNotLockable => not_lockable(),
         MetadataError::TransferRefused(why) => transfer_refused(why.clone()),
@@ -328,7 +331,12 @@ pub(crate) fn undoes_lookup(error: &S3Error) -> bool {
     );
     let is_refused =
         |status: StatusCode| status.is_client_error() || status == StatusCode::NOT_MODIFIED;
-    error.status_code().is_some_and(is_refused) && !is_missing && error.message() != Some(LOCKED)
+    error.status_code().is_some_and(is_refused) && !is_missing && !is_of_lock(error)
+}
+
+/// Whether an error says that an object lock forbids a change.
+pub(crate) fn is_of_lock(error: &S3Error) -> bool {
+    has_reason(error, Reason::ObjectLocked)
 }
 
 /// Whether an access has failed because it was decided with an outdated bucket. It is decided again, so no client gets
@@ -459,5 +467,14 @@ mod tests {
         ] {
             assert_eq!(body_error(error).code().as_str(), code);
         }
+    }
+
+    #[test]
+    fn a_lock_is_known_by_its_code() {
+        let mut locked = DeleteError::Refused(MetadataError::VersionLocked).to_s3();
+        assert_eq!(locked.headers().unwrap()[Reason::HEADER], "ObjectLocked");
+        locked.set_message("other words");
+        assert!(!undoes_lookup(&locked));
+        assert!(undoes_lookup(&s3_error!(AccessDenied, "{LOCKED}")));
     }
 }

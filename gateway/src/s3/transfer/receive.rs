@@ -11,6 +11,7 @@ use super::runs::SMALL_BYTES;
 use super::store::PartOutcome;
 use super::write_queue::{Room, WriteQueue};
 use super::{permit_transfer, refused};
+use crate::error_details::with_reason;
 use crate::s3::call::{Call, Payload, take_turn};
 use crate::s3::protocol::response::{self, Response};
 use bytes::Bytes;
@@ -21,6 +22,7 @@ use seal::transfer::{PackOpener, TransferKey};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use types::VersionId;
+use types::reason::Reason;
 
 /// Small entries that are admitted in one call. The write queue has room for as many of the longest kind.
 const ADMITTED_TOGETHER: usize = 64;
@@ -67,10 +69,7 @@ pub(crate) async fn put_pack(call: &Call, payload: Payload) -> S3Result<Response
     };
     let (start, _) = reader.record::<PackStart>().await?;
     if start.place != *next {
-        return Err(refused(match start.place.number == next.number {
-            true => "this pack does not follow the one before, since the sender has erased a record or left one out in between; export the version again".to_owned(),
-            false => format!("this is pack {}, and the bucket waits for pack {}", start.place.number, next.number),
-        }));
+        return Err(misplaced(start.place.number, next.number));
     }
     let mut arrivals = Arrivals::new(call, &permit, work.turn).await?;
     let (queue, writer) = WriteQueue::new(ADMITTED_TOGETHER * MAX_SHARES as usize);
@@ -83,6 +82,17 @@ pub(crate) async fn put_pack(call: &Call, payload: Payload) -> S3Result<Response
     };
     permit.note_mirror(work, stage).await?;
     Ok(response::json(&json!({ "pack": pack, "erased": erased })))
+}
+
+/// The refusal of a pack that does not begin where the previous pack has ended.
+fn misplaced(sent: u64, awaited: u64) -> S3Error {
+    if sent != awaited {
+        return refused(format!(
+            "this is pack {sent}, and the bucket waits for pack {awaited}"
+        ));
+    }
+    let why = "this pack does not follow the one before, since the sender has erased a record or left one out in between; export the version again";
+    with_reason(refused(why), Reason::PackLayoutChanged)
 }
 
 /// Returns the stage that follows once the queued writes have succeeded.
@@ -278,5 +288,15 @@ mod tests {
                 "{bytes}, {record_bytes}"
             );
         }
+    }
+
+    #[test]
+    fn a_changed_layout_has_its_code() {
+        let changed = misplaced(2, 2);
+        assert_eq!(
+            changed.headers().unwrap()[Reason::HEADER],
+            "PackLayoutChanged"
+        );
+        assert!(misplaced(3, 2).headers().is_none());
     }
 }

@@ -3,9 +3,9 @@
 use cli::client::server_names::known;
 use client::RemoteMetadata;
 use messages::metadata::MetadataError;
-use messages::trail::HANDOVER_UNDER_WAY;
 use messages::{AdminService, AuditTrails};
 use types::NodeId;
+use types::reason::Reason;
 
 /// A server that has not answered the leader for so many milliseconds is probably lost.
 const SILENT_MS: u64 = 2000;
@@ -32,12 +32,38 @@ pub(crate) async fn remove_member(
         );
     }
     loop {
-        match servers.remove_member(node).await {
-            Err(MetadataError::MembersUnchanged(text)) if text.starts_with(HANDOVER_UNDER_WAY) => {
-                let progress = text.split(';').next().unwrap_or_default();
-                eprintln!("{name}: {progress}");
-            }
-            removed => return removed,
+        let removed = servers.remove_member(node).await;
+        match removed.as_ref().err().and_then(progress) {
+            Some(progress) => eprintln!("{name}: {progress}"),
+            None => return removed,
+        }
+    }
+}
+
+/// How far the handover has come, if it is the reason for the error.
+fn progress(error: &MetadataError) -> Option<&str> {
+    match error {
+        MetadataError::MembersUnchanged(text) if Reason::HandoverUnderWay.is_in_text(text) => {
+            text.split(';').next()
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_handover_is_waited_for() {
+        let released = "its audit trail is being handed over: 1 of 2 records";
+        for (text, expected) in [
+            ("half; again [HandoverUnderWay]", Some("half")),
+            (released, Some(released)),
+            ("it is the last voter", None),
+        ] {
+            let error = MetadataError::MembersUnchanged(text.into());
+            assert_eq!(progress(&error), expected);
         }
     }
 }

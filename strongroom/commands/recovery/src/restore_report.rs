@@ -4,15 +4,20 @@ use host::date::date;
 use metadata::{
     AccessSource, BucketChange, ClosedBecause, RestoredAccess, RestoredBucket, UnknownChanges,
 };
+use types::reason::Reason;
 
-/// The line that is printed if nobody has access.
-pub const NOBODY: &str = "access   nobody";
-/// The first words of the lines.
+/// The first words of the lines for people.
 pub const HEADINGS: [&str; 5] = ["access", "audit", "bucket", "closed", "repeat"];
 
 /// The lines for a restore. `is_audited`: whether the restored server has the audit on.
 pub(crate) fn lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
     let mut lines = vec![access_line(access.source)];
+    let reason = match access.source {
+        AccessSource::Noted(_) => None,
+        AccessSource::Backup => Some(Reason::AccessAsInBackup),
+        AccessSource::Nowhere => Some(Reason::AccessForNobody),
+    };
+    lines.extend(reason.map(|reason| format!("code     {}", reason.tag())));
     if access.has_ended_logins {
         let ended = "access   all sessions and logins of directories have ended. Their people log in again: strongroom login";
         lines.push(ended.to_owned());
@@ -71,12 +76,13 @@ fn access_line(source: AccessSource) -> String {
              strongroom server revoke, key rm"
                 .to_owned()
         }
-        AccessSource::Nowhere => format!(
-            "{NOBODY}: the storage servers have no record of it that these keys open. If a destruction began or a metadata \
+        AccessSource::Nowhere => {
+            "access   nobody: the storage servers have no record of it that these keys open. If a destruction began or a metadata \
              server was removed after this backup, restore it again with the newest backup beside it. Otherwise, once this \
              server runs, admit servers and keys: strongroom server ls, server admit SERVER …; key ls, key enable KEY. Named keys are disabled, too, and other \
              operators need new certificates"
-        ),
+                .to_owned()
+        }
     }
 }
 
@@ -142,6 +148,24 @@ mod tests {
             };
             let text = lines(&access, false).concat();
             assert_eq!(text.contains("strongroom login"), has_ended_logins);
+        }
+    }
+
+    #[test]
+    fn who_has_access_has_a_code() {
+        for (source, tag) in [
+            (AccessSource::Backup, "[AccessAsInBackup]"),
+            (AccessSource::Nowhere, "[AccessForNobody]"),
+        ] {
+            let access = RestoredAccess {
+                source,
+                unknown: UnknownChanges::None,
+                audit: false,
+                buckets: Vec::new(),
+                removed_directories: Vec::new(),
+                has_ended_logins: false,
+            };
+            assert!(lines(&access, false).concat().contains(tag));
         }
     }
 }

@@ -85,10 +85,17 @@ pub(crate) fn of_object(error: anyhow::Error, what: &str) -> anyhow::Error {
             Kind::Changed.because("it has changed since the bucket was listed")
         }
         Some(it) if !concerns_all_objects(it) => {
-            Kind::Unreadable.because(format!("the source refuses to send {what}: {it}"))
+            let detail = format!("the source refuses to send {what}: {it}");
+            Kind::Unreadable.with_code(Some(it.code.clone()), detail)
         }
         _ => error,
     }
+}
+
+/// Whether a read has failed because operators have erased the object.
+pub(crate) fn is_erased(error: &anyhow::Error) -> bool {
+    let problem = error.downcast_ref::<FileProblem>();
+    problem.is_some_and(|it| it.code.as_deref() == Some("ObjectErased"))
 }
 
 pub(super) fn concerns_all_objects(refusal: &S3Refusal) -> bool {
@@ -166,5 +173,20 @@ mod tests {
             [false, true, false].map(waited),
             [Duration::ZERO, Duration::ZERO, PATIENCE]
         );
+    }
+
+    #[test]
+    fn an_erased_object_is_known_by_its_code() {
+        for (document, expected) in [
+            ("<Code>ObjectErased</Code>", true),
+            ("<Code>Gone</Code><Message>erased for good</Message>", false),
+        ] {
+            let answer = s3_endpoint::S3Answer {
+                headers: Default::default(),
+                body: document.into(),
+            };
+            let refusal = S3Refusal::new(reqwest::StatusCode::GONE, answer);
+            assert_eq!(is_erased(&of_object(refusal.into(), "it")), expected);
+        }
     }
 }

@@ -12,6 +12,7 @@ use host::stdout::{write_exact, write_line};
 use messages::metadata::AUTOMATIC_VERSIONS;
 use reqwest::Method;
 use serde_json::json;
+use types::reason::Reason;
 
 /// What the buckets of one command share.
 pub(super) struct Link<'a> {
@@ -230,5 +231,23 @@ impl<'a> Round<'a> {
 /// An object was left out or erased after some of it had arrived.
 fn has_other_layout(error: &anyhow::Error) -> bool {
     error.is::<OtherLayout>()
-        || format!("{error:#}").contains("this pack does not follow the one before")
+        || refusal(error).is_some_and(|it| it.has_reason(Reason::PackLayoutChanged))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_layout_is_known_by_its_code() {
+        for (code, expected) in [("PackLayoutChanged", true), ("ObjectLocked", false)] {
+            let mut answer = s3_endpoint::S3Answer {
+                headers: Default::default(),
+                body: "<Message>other words</Message>".into(),
+            };
+            answer.headers.insert(Reason::HEADER, code.parse().unwrap());
+            let refusal = s3_endpoint::S3Refusal::new(409_u16.try_into().unwrap(), answer);
+            assert_eq!(has_other_layout(&refusal.into()), expected);
+        }
+    }
 }

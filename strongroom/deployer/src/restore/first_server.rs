@@ -21,6 +21,7 @@ use seal::recovery::RecoveryKey;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use types::reason::Reason;
 
 /// What the first machine gets.
 pub(super) struct Transfer {
@@ -137,20 +138,21 @@ pub(super) fn make_first(
     let removed = first.as_user(&["rm", "-rf", &staging]);
     let printed = restored.with_context(|| format!("restoring on {}", first.machine.name))?;
     removed?;
-    let has_nothing_later = is_newest && printed.contains("access   as in the backup");
-    if has_nothing_later {
-        write_line("access   as in that state")?;
+    let (lines, has_admitted) = read_report(&printed, is_newest);
+    lines.into_iter().try_for_each(write_line)?;
+    Ok(has_admitted)
+}
+
+/// The lines to repeat of what `metadata restore` has printed, and whether it has admitted anybody.
+fn read_report(printed: &str, is_newest: bool) -> (Vec<&str>, bool) {
+    let is_under = |headings: &[&str], line: &str| headings.iter().any(|it| line.starts_with(it));
+    let mut lines: Vec<_> = printed.lines().collect();
+    lines.retain(|line| is_under(&restore_report::HEADINGS, line) || line.starts_with("keys"));
+    if is_newest && Reason::AccessAsInBackup.is_in_text(printed) {
+        lines.retain(|line| !is_under(&["access", "repeat"], line));
+        lines.insert(0, "access   as in that state");
     }
-    for line in printed.lines().filter(|line| {
-        if has_nothing_later && ["access", "repeat"].iter().any(|it| line.starts_with(it)) {
-            return false;
-        }
-        let mut headings = restore_report::HEADINGS.iter().chain(&["keys"]);
-        headings.any(|word| line.starts_with(word))
-    }) {
-        write_line(line)?;
-    }
-    Ok(!printed.contains(restore_report::NOBODY))
+    (lines, !Reason::AccessForNobody.is_in_text(printed))
 }
 
 /// Starts the restored server, and makes its operator the one of the profile. The operator's earlier files get another
@@ -168,4 +170,26 @@ pub(super) fn start_first(first: Server<'_>, target: &Cluster, folder: &Path) ->
     let fetch = plan::fetch_operator(first.commands, first.machine, ClusterOrigin::Restored);
     write_line(&fetch.about)?;
     perform::do_step(&fetch.action, target, &mut None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_are_read_by_their_codes_or_as_released() {
+        let newest = "access   as in that state";
+        for (printed, line, has_admitted) in [
+            ("access   all\ncode     [AccessAsInBackup]", newest, true),
+            (
+                "access   none\ncode [AccessForNobody]",
+                "access   none",
+                false,
+            ),
+            ("access   as in the backup\nrepeat   labels", newest, true),
+            ("access   nobody", "access   nobody", false),
+        ] {
+            assert_eq!(read_report(printed, true), (vec![line], has_admitted));
+        }
+    }
 }

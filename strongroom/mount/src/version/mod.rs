@@ -25,13 +25,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
+use types::reason::Reason;
 
 const IDENTITY: &str = "x-strongroom-dataset-identity";
 const GONE: &str = "the data set version was removed, or your label does not cover it any more";
 /// A request is given up when nothing arrives for so long. A busy gateway lets a batch wait for up to 50 s.
 const SILENCE: Duration = Duration::from_secs(55);
-/// How the gateways of 0.3.0 refuse a line.
-const UNKNOWN_FIELD: &str = "unknown field `identity`";
 
 pub(crate) struct Version {
     endpoint: S3Endpoint,
@@ -184,7 +183,7 @@ fn failure(error: &anyhow::Error) -> Failure {
     noticed(match refusal(error) {
         Some(it) if it.code == "NoSuchBucket" => Failure::Refused(GONE.into()),
         // During an upgrade, the next attempt may reach a newer one.
-        Some(it) if it.code == "InvalidRequest" && it.to_string().contains(UNKNOWN_FIELD) => {
+        Some(it) if it.code == "InvalidRequest" && it.has_reason(Reason::BatchIdentityUnknown) => {
             Failure::Unavailable("a gateway is too old for `mount`; upgrade the cluster".into())
         }
         Some(it) if it.is_transient() => Failure::Unavailable(it.to_string().into()),

@@ -17,8 +17,7 @@ use messages::metadata::{
 };
 use messages::origin::RequestOrigin;
 use messages::trail::{
-    AuditFilter, AuditRow, BucketReport, HANDOVER_UNDER_WAY, RefusedRequest, TrailPage, TrailQuery,
-    WantedRecords,
+    AuditFilter, AuditRow, BucketReport, RefusedRequest, TrailPage, TrailQuery, WantedRecords,
 };
 use messages::{
     AccountService, AdminService, AuditTrails, Destructions, LabelNames, MetadataService,
@@ -31,6 +30,7 @@ use strongroom_metadata::raft::NodeConfig;
 use strongroom_metadata::trail::{StoreFuture, TrailStore};
 use strongroom_metadata::{RecordSelection, ServerConfig, TrailReading};
 use types::cluster_settings::{Setting, SettingValue};
+use types::reason::Reason;
 use types::{
     Attributes, ByteCount, ByteOffset, Label, LabelCatalogue, NodeId, ObjectKey, TenantId, codec,
 };
@@ -334,7 +334,9 @@ fn long_trails_are_handed_over() {
     });
     eventually("it is removed", || {
         match world.outside.block_on(first.remove_member(follower)) {
-            Err(MetadataError::MembersUnchanged(text)) if text.starts_with(HANDOVER_UNDER_WAY) => {
+            Err(MetadataError::MembersUnchanged(text))
+                if Reason::HandoverUnderWay.is_in_text(&text) =>
+            {
                 false
             }
             removed => removed.map(|()| true).unwrap(),

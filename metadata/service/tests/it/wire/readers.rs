@@ -16,7 +16,6 @@ use messages::certificates::CertificateRole;
 use messages::labels::{Relabel, Relabelled};
 use messages::metadata::{Lookup, LookupRange, MetadataError, WallTime, WriteCondition};
 use messages::origin::{Origins, RequestOrigin};
-use messages::trail::HANDOVER_UNDER_WAY;
 use messages::{AdminService, LabelNames, MetadataService};
 use rpc::{AddressBook, AddressResolver, Channel, StatusCode};
 use std::sync::{Arc, mpsc};
@@ -27,6 +26,7 @@ use strongroom_metadata::raft::NodeConfig;
 use strongroom_metadata::raft::time::{WallClock, wall_now};
 use strongroom_metadata::{Reply, ServerConfig};
 use types::cluster_settings::{Setting, SettingValue};
+use types::reason::Reason;
 use types::{Label, NodeId};
 
 const READER: NodeId = NodeId::new(4);
@@ -296,7 +296,9 @@ fn a_reader_records_its_reads_and_hands_them_over() {
     let operator = operator(&world, None);
     eventually("it is removed", || {
         match world.outside.block_on(operator.remove_member(READER)) {
-            Err(MetadataError::MembersUnchanged(text)) if text.starts_with(HANDOVER_UNDER_WAY) => {
+            Err(MetadataError::MembersUnchanged(text))
+                if Reason::HandoverUnderWay.is_in_text(&text) =>
+            {
                 false
             }
             removed => removed.map(|()| true).unwrap(),

@@ -33,9 +33,10 @@ use holder::{Holder, Spellings, is_spelling};
 use host::date::now;
 use host::stdout::write_line;
 use host::terminal::printable;
-use messages::sign_in::SignInRefusal;
 use profile::AwsProfile;
+use s3_endpoint::S3Refusal;
 use state::Login;
+use types::reason::Reason;
 
 const DEFAULT_PROFILE: &str = "strongroom";
 const MAX_PROFILE_NAME: usize = 64;
@@ -196,7 +197,8 @@ impl Options {
 
     /// Adds what was asked for, if no rule fits. The store says no more, because anybody could learn names from that.
     fn explain(&self, error: anyhow::Error, is_extension: bool) -> anyhow::Error {
-        if !format!("{error:#}").contains(&SignInRefusal::NoRule.to_string()) {
+        let refusal = error.downcast_ref::<S3Refusal>();
+        if !refusal.is_some_and(|it| it.has_reason(Reason::NoRuleFits)) {
             return error;
         }
         let named = |kind: &str, name: &Option<String>| match name {
@@ -353,7 +355,15 @@ mod tests {
             ),
         ] {
             let options = read(words).unwrap();
-            let error = anyhow!("{}", SignInRefusal::NoRule).context("logging in");
+            let mut answer = s3_endpoint::S3Answer {
+                headers: Default::default(),
+                body: "<Message>other words</Message>".into(),
+            };
+            answer
+                .headers
+                .insert(Reason::HEADER, "NoRuleFits".parse().unwrap());
+            let refusal = S3Refusal::new(403_u16.try_into().unwrap(), answer);
+            let error = anyhow!(refusal).context("logging in");
             let text = options.explain(error, is_extension).to_string();
             assert!(text.contains(expected), "{text}");
             assert_eq!(text.contains("strongroom logout"), is_extension, "{text}");

@@ -14,6 +14,7 @@ use messages::trail::shown_time;
 use s3_endpoint::LoginStore;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use types::reason::Reason;
 
 /// How long an expired session is tried to be renewed. With the last attempt, this stays below the minute that the Go
 /// SDK and our own commands give a program.
@@ -63,11 +64,11 @@ fn usable_login(file: &LoginFile, renew: Renew<'_>, patience: Duration) -> Resul
             let reason = login.refusal.as_deref().unwrap_or("it has expired");
             bail!("your login is no longer valid: {reason}\nTo log in again, run `{command}`");
         }
-        // The Python package knows an outage by "The login is still good".
         ensure!(
             began.elapsed() < patience,
-            "the session has expired, and was not renewed: {}. The login is still good; try again later",
-            (login.failure.as_deref()).unwrap_or("another process is renewing it")
+            "the session has expired, and was not renewed: {}. The login is still good; try again later {}",
+            (login.failure.as_deref()).unwrap_or("another process is renewing it"),
+            Reason::RenewalLate.tag()
         );
         // The ranks of a job begin together, and should not read together.
         let jitter_ms = std::process::id() % poll_ms;
@@ -178,6 +179,7 @@ mod tests {
         let (_home, file) = stored(90);
         let error = key(&file, &down).unwrap_err().to_string();
         assert!(error.contains("down. The login is still good"), "{error}");
+        assert!(error.ends_with("[RenewalLate]"), "{error}");
         assert_eq!(file.read().unwrap().ticket.unwrap().text.expose(), "old");
     }
 
