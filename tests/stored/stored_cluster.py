@@ -12,10 +12,13 @@ ports, in a network namespace, and their clocks always show a day in the past.
 import contextlib
 import ctypes
 import datetime
+import fcntl
+import functools
 import hashlib
 import json
 import os
 import signal
+import socket
 import struct
 import subprocess
 import time
@@ -30,6 +33,7 @@ MADE_IN = Path("/tmp/strongroom-stored")
 """Where every stored cluster is made. Its configuration files name this folder."""
 MADE_AT = datetime.datetime(2016, 1, 4, tzinfo=datetime.UTC)
 """All certificates of that day have expired, so a test cannot rely on the real date unnoticed."""
+OPENED_AT = MADE_AT + datetime.timedelta(days=1)
 METADATA = ("metadata-1", "metadata-2", "metadata-3")
 SERVERS = (*METADATA, "storage", "gateway")
 DISKS = ("disk-0", "disk-1", "disk-2")
@@ -38,16 +42,20 @@ PATIENCE = 120
 """Seconds after which any wait fails."""
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
+_CLONE_NEWUSER = 0x10000000
 _CLONE_NEWNET = 0x40000000
+_SIOCSIFFLAGS = 0x8914
+_IFF_UP = 1
 _PR_SET_PDEATHSIG = 1
 
 
 class Cluster:
     """Runs the servers and commands of one program. Commands run in `folder`."""
 
-    def __init__(self, program: Path, folder: Path, scratch: Path, variables: dict[str, str]):
+    def __init__(self, program: Path, folder: Path, scratch: Path, ahead: int):
         self.program, self.folder, self.scratch = program, folder, scratch
-        self.variables = variables
+        self._ahead = ahead
+        self.variables = _clock(scratch, ahead)
         """The whole environment of servers and commands."""
         self.profile = folder / "metadata-1/profile.toml"
         self.keys: dict[str, dict[str, str]] = {}
@@ -55,6 +63,9 @@ class Cluster:
         self._servers: dict[str, subprocess.Popen] = {}
         self._clients = {}
         self._session = boto3.Session()
+
+    def now(self) -> datetime.datetime:
+        return datetime.datetime.fromtimestamp(time.time() + self._ahead, datetime.UTC)
 
     def start(self, *names: str):
         """Starts the servers in these folders, and waits until all are ready."""
@@ -158,14 +169,10 @@ class Cluster:
 def isolated(program: Path, folder: Path, scratch: Path, now: datetime.datetime):
     """A cluster that is not started. Its clock, and that of its clients, begins at `now`."""
     ahead = round(now.timestamp() - time.time())
-
-    def signing_time():
-        return datetime.datetime.fromtimestamp(time.time() + ahead, datetime.UTC)
-
-    cluster = Cluster(program.resolve(), folder, scratch, _clock(scratch, ahead))
+    cluster = Cluster(program.resolve(), folder, scratch, ahead)
     with (
         _own_network(),
-        mock.patch("botocore.auth.get_current_datetime", signing_time),
+        mock.patch("botocore.auth.get_current_datetime", cluster.now),
         mock.patch.dict(os.environ, AWS_CONFIG_FILE=os.devnull),
     ):
         try:
@@ -207,11 +214,28 @@ def _clock(scratch: Path, ahead: int) -> dict[str, str]:
 @contextlib.contextmanager
 def _own_network():
     """This thread, and what it starts, has a loopback interface of its own and no other."""
+    _allow_namespaces()
     with open("/proc/thread-self/ns/net") as before:
         if _LIBC.unshare(_CLONE_NEWNET) != 0:
-            raise OSError(ctypes.get_errno(), "making a network namespace, which needs root")
+            raise OSError(ctypes.get_errno(), "making a network namespace")
         try:
-            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+            with socket.socket() as any_socket:
+                fcntl.ioctl(any_socket, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
             yield
         finally:
             assert _LIBC.setns(before.fileno(), _CLONE_NEWNET) == 0
+
+
+@functools.cache
+def _allow_namespaces():
+    """This process leaves the machine's network for good. Without root, it also enters a user
+    namespace, which Linux allows only while it has one thread.
+    """
+    user, group = os.geteuid(), os.getegid()
+    if _LIBC.unshare(_CLONE_NEWNET) == 0:
+        return
+    if _LIBC.unshare(_CLONE_NEWUSER | _CLONE_NEWNET) != 0:
+        raise OSError(ctypes.get_errno(), "stored clusters need user namespaces, or root")
+    Path("/proc/self/setgroups").write_text("deny")
+    Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
+    Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
