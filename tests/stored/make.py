@@ -5,21 +5,26 @@ answers requests for all of it. Those answers are `expected.json` in the archive
 """
 
 import argparse
+import base64
 import configparser
 import datetime
+import io
 import json
 import shutil
 import socket
 import subprocess
+import tarfile
 import tempfile
 import time
 from pathlib import Path
 
+import rsa
 from stored_cluster import (
     DISKS,
     MADE_AT,
     MADE_IN,
     METADATA,
+    OPENED_AT,
     S3,
     Cluster,
     content,
@@ -30,7 +35,10 @@ from stored_cluster import (
 
 CODED = 5_000
 """A length above the 4 KiB up to which the metadata holds an object's bytes."""
-LARGEST_ARCHIVE = 1_600_000
+LARGEST_ARCHIVE = 2_000_000
+OTHER_S3 = "127.0.0.1:9200"
+OWN_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+LABEL = "level 2 compartments 3"
 TAGS = "kind=text&language=de"
 SECOND_OPERATOR = ("--cluster", "kept/profile-2.toml")
 
@@ -154,17 +162,19 @@ def install(cluster: Cluster) -> Contents:
         cluster.until_it_works("server", "ls")
 
     disks = ",".join(str(MADE_IN / "storage" / disk) for disk in DISKS)
-    join("storage", "storage", *addresses(4), "--disks", disks)
+    # `deploy restore` expects these ports, and the admin port of the gateway below.
+    ports = ["--listen", "127.0.0.1:9100", "--admin", "127.0.0.1:9101"]
+    join("storage", "storage", *ports, "--disks", disks)
     cluster.run("storage", "--config", "storage/storage.toml", "--admit-disks")
     cluster.start("storage")
     cluster.run("group", "create")
-    join("gateway", "gateway", "--s3", S3, "--admin", "127.0.0.1:9025")
+    join("gateway", "gateway", "--s3", S3, "--admin", "127.0.0.1:9001")
     if contents.level >= 7:
         configure("gateway", "s3_behind_tls = true")
     cluster.start("gateway")
 
     # Older programs answer commands about users and buckets only at a gateway.
-    profile = cluster.profile.read_text().replace(":9021", ":9025")
+    profile = cluster.profile.read_text().replace(":9021", ":9001")
     cluster.profile.write_text(profile)
     holder = ["--role", "operator", "--node", 2]
     cluster.run("certificate", *holder, "--data", METADATA[0], "--out", "kept/operator-2.pem")
@@ -195,6 +205,8 @@ def fill(contents: Contents) -> dict:
         (7, settings),
         (7, policies),
         (8, transfers),
+        (9, directory),
+        (9, lost_object),
     ):
         if contents.level >= level:
             print(step.__name__)
@@ -207,6 +219,8 @@ def fill(contents: Contents) -> dict:
     if contents.level >= 7:
         contents.keep("audit-report.json", "audit", "report", "--object", "plain/coded", "--json")
         contents.keep("audit.json", "audit", "verify", "--json")
+    if contents.level >= 9:
+        await_disk_copy(contents.cluster)
     return contents.facts
 
 
@@ -271,7 +285,7 @@ def uploads(contents: Contents):
 
 
 def labels_and_quotas(contents: Contents):
-    contents.add_key("cleared", "ada", "--label", "level 2 compartments 3")
+    contents.add_key("cleared", "ada", "--label", LABEL)
     contents.cluster.client("cleared").create_bucket(Bucket="secret")
     contents.put("secret", "coded", CODED, "cleared")
     contents.refuses("NoSuchBucket", "get_object", Bucket="secret", Key="coded")
@@ -316,6 +330,8 @@ def destruction(contents: Contents):
     if contents.level >= 8:
         named += ["--erase", "corpus/erased"]
         contents.refuses("ObjectErased", "get_object", Bucket="corpus--v1", Key="erased")
+    if contents.level >= 9:
+        named += ["--erase-member", *shard(contents)]
     begin = ["destroy", "begin", "--reason", "order 17", "--after", "0m", *named, "--json"]
     number = json.loads(contents.both_operators(*begin))["number"]
 
@@ -325,11 +341,30 @@ def destruction(contents: Contents):
         # Longer than the reclaim delay, which begins again with each addition.
         time.sleep(12)
         status = cluster.run("destroy", "status")
+        if "redact" in status:
+            cluster.run("dataset", "redact", "s3://shards/0.tar", user="ada")
         assert "done" in status.split(), status
 
     eventually(skip_the_hours_of_waiting)
     contents.keep("receipt.json", "destroy", "receipt", number)
     contents.facts["destruction"] = number
+
+
+def shard(contents: Contents) -> tuple[str, str]:
+    """Writes a tar shard. Returns its name, and that of a member to erase."""
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for name in ("stays.txt", "erased.txt"):
+            member = tarfile.TarInfo(name)
+            member.size = 100
+            archive.addfile(member, io.BytesIO(content(name, member.size)))
+    contents.s3.create_bucket(Bucket="shards")
+    name = {"Bucket": "shards", "Key": "0.tar"}
+    former = {"IfMatch": contents.s3.put_object(**name, Body=packed.getvalue())["ETag"]}
+    contents.has("shards", "0.tar", content("stays.txt", 100), Range="bytes=512-611", **former)
+    contents.has("shards", "0.tar", bytes(100), Range="bytes=1536-1635")
+    contents.refuses("ObjectErased", "get_object", **name, Range="bytes=1536-1635", **former)
+    return "shards/0.tar", "erased.txt"
 
 
 def versions(contents: Contents):
@@ -371,11 +406,10 @@ def encryption(contents: Contents):
     for name in ("payroll", "closed"):
         cluster.run("kms-key", "add", name)
     named = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "payroll"}
-    own = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
     for kind, length in (("inline", 70), ("coded", CODED)):
         contents.put("encrypted", f"named/{kind}", length, **named)
-        contents.put("encrypted", f"own/{kind}", length, **own)
-    wrong = own | {"SSECustomerKey": "x" * 32}
+        contents.put("encrypted", f"own/{kind}", length, **OWN_KEY)
+    wrong = OWN_KEY | {"SSECustomerKey": "x" * 32}
     contents.refuses("AccessDenied", "get_object", Bucket="encrypted", Key="own/coded", **wrong)
     closed = {"Bucket": "encrypted", "Key": "closed"}
     s3.put_object(**closed, Body=b"closed", **named | {"SSEKMSKeyId": "closed"})
@@ -402,10 +436,6 @@ def settings(contents: Contents):
 def policies(contents: Contents):
     """Each way to grant access opens one object to `bob`."""
     cluster, s3 = contents.cluster, contents.s3
-
-    def policy(action: str, **further) -> str:
-        statement = {"Effect": "Allow", "Action": action} | further
-        return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
     def reading(key: str, **further) -> str:
         return policy("s3:GetObject", Resource=f"arn:aws:s3:::shared/{key}", **further)
@@ -448,7 +478,7 @@ def transfers(contents: Contents):
     second version, and its receipt, are left for the test.
     """
     cluster, other = contents.cluster, contents.cluster.scratch / "other"
-    addresses = ["--s3", "127.0.0.1:9100", "--s3-tls", "127.0.0.1:0", "--admin", "127.0.0.1:0"]
+    addresses = ["--s3", OTHER_S3, "--s3-tls", "127.0.0.1:0", "--admin", "127.0.0.1:0"]
     cluster.spawn("other", "dev", "--trial", "--disks", "3", "--data", str(other), *addresses)
     cluster.wait_for("other")
     contents.keep_key("other", (other / "credentials").read_text())
@@ -456,7 +486,7 @@ def transfers(contents: Contents):
     def there(*command, operator="profile.toml") -> str:
         place = {
             "STRONGROOM_CLUSTER": other / operator,
-            "AWS_ENDPOINT_URL": "http://127.0.0.1:9100",
+            "AWS_ENDPOINT_URL": f"http://{OTHER_S3}",
         }
         return cluster.run(*command, user="other", **place)
 
@@ -467,7 +497,7 @@ def transfers(contents: Contents):
     for operator in ("profile.toml", "profile-2.toml"):
         there("site", "add", "stored", file, "--label", "0=0", operator=operator)
 
-    s3, sent = cluster.client("other", address="127.0.0.1:9100"), {}
+    s3, sent = cluster.client("other", address=OTHER_S3), {}
     s3.create_bucket(Bucket="mirror")
     first, second, own = cluster.scratch / "first", MADE_IN / "kept/media", cluster.scratch / "own"
     for version, medium, since in (("v1", first, []), ("v2", second, ["--since", "v1"])):
@@ -484,8 +514,103 @@ def transfers(contents: Contents):
     own.mkdir()
     cluster.run("dataset", "export", "s3://corpus", "v2", own, "--to", "other", user="ada")
     there("dataset", "import", own, "s3://corpus", "--receipt", "kept/transfer-receipt.json")
+    if contents.level >= 9:
+        replication(contents, there)
     cluster.stop("other")
     del cluster.keys["other"]
+
+
+def replication(contents: Contents, there):
+    """A mirror that has replaced a state, and a bucket that is sent without one of its objects."""
+    cluster, s3 = contents.cluster, contents.cluster.client("other")
+    profiles, file = configparser.ConfigParser(), cluster.scratch / "credentials"
+    profiles.read_dict(cluster.keys)
+    with file.open("w") as opened:
+        profiles.write(opened)
+    cluster.variables["AWS_SHARED_CREDENTIALS_FILE"] = str(file)
+
+    def replicate(bucket: str, site: str, address: str, user: str) -> list[str]:
+        target = ["--target-endpoint", f"http://{address}", "--target-profile", user]
+        return ["dataset", "replicate", f"s3://{bucket}", "--to", site, *target, "--once"]
+
+    s3.create_bucket(Bucket="received")
+    for operator in ("profile.toml", "profile-2.toml"):
+        there("site", "approve", "stored", "received", "--replicate", operator=operator)
+    for body in (b"first", b"second"):
+        contents.facts["past"] = f"{cluster.now():%FT%TZ}"
+        # A state is recalled by its second.
+        time.sleep(2)
+        s3.put_object(Bucket="received", Key="key", Body=body)
+        there(*replicate("received", "stored", S3, "ada"))
+    contents.has("received", "key", b"second")
+
+    contents.s3.create_bucket(Bucket="sent")
+    contents.put("sent", "plain", 20)
+    contents.put("sent", "own", 20, **OWN_KEY)
+    contents.both_operators("site", "approve", "other", "sent", "--replicate")
+    sent = cluster.attempt(*replicate("sent", "other", OTHER_S3, "other"), user="ada")
+    assert "INCOMPLETE" in sent.stdout, sent
+
+
+def directory(contents: Contents):
+    """A provider whose keys are in a file, a sign-out, and a token for the day of the test."""
+    cluster, iam = contents.cluster, contents.cluster.client("ada", "iam")
+    provider = {"Federated": "arn:aws:iam:::oidc-provider/provider.invalid"}
+    trust = policy("sts:AssumeRoleWithWebIdentity", Principal=provider)
+    role = iam.create_role(RoleName="analyst", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+    reading = policy("s3:GetObject", Resource="*")
+    iam.put_role_policy(RoleName="analyst", PolicyName="stored", PolicyDocument=reading)
+
+    def encoded(value: bytes) -> str:
+        return base64.urlsafe_b64encode(value).decode().rstrip("=")
+
+    public, private = rsa.newkeys(2048)
+    issuer, header = "https://provider.invalid", {"alg": "RS256", "kid": "one"}
+    key = header | {"kty": "RSA", "n": encoded(public.n.to_bytes(256)), "e": "AQAB"}
+    (cluster.scratch / "keys.json").write_text(json.dumps({"keys": [key]}))
+    file = cluster.scratch / "corp.toml"
+    file.write_text(f"""
+        name = "corp"
+        highest_label = "{LABEL}"
+        [openid]
+        issuer = "{issuer}"
+        audiences = ["strongroom"]
+        keys = "keys.json"
+        [[rule]]
+        group = "analysts"
+        role = "analyst"
+        label = "{LABEL}"
+    """)
+    contents.both_operators("directory", "add", file)
+    cluster.run("directory", "sign-out", "corp", "eve")
+    issued = int(OPENED_AT.timestamp())
+    claims = {"iss": issuer, "aud": "strongroom", "sub": "ann", "groups": ["analysts"]}
+    claims |= {"iat": issued, "exp": issued + 3600}
+    signed = ".".join(encoded(json.dumps(part).encode()) for part in (header, claims))
+    token = f"{signed}.{encoded(rsa.sign(signed.encode(), private, 'SHA-256'))}"
+    request = {"RoleArn": role, "RoleSessionName": "ann", "WebIdentityToken": token}
+    contents.facts["sign_in"] = request
+
+
+def lost_object(contents: Contents):
+    """The disks go back to before an upload. The leader also records their absences."""
+    cluster, earlier = contents.cluster, contents.cluster.scratch / "storage"
+    cluster.stop("storage")
+    subprocess.run(["cp", "-a", "--sparse=always", MADE_IN / "storage", earlier], check=True)
+    cluster.start("storage")
+    name = {"Bucket": "plain", "Key": "lost"}
+    upload = name | {"Body": content("lost", CODED)}
+    eventually(lambda: must_work(cluster.ask("ada", "s3", "put_object", upload)))
+    cluster.stop("storage")
+    shutil.rmtree(MADE_IN / "storage")
+    shutil.move(earlier, MADE_IN)
+    cluster.start("storage")
+
+    def give_up():
+        assert "plain/lost" in contents.both_operators("unreadable", "give-up")
+
+    eventually(give_up)
+    contents.refuses("NoSuchKey", "get_object", **name)
 
 
 def backup(contents: Contents):
@@ -515,6 +640,21 @@ def after_the_backup(contents: Contents):
         time.sleep(11)
         eventually(is_noted)
     contents.facts["later"] = contents.answers()
+
+
+def await_disk_copy(cluster: Cluster):
+    now = cluster.now().timestamp()
+
+    def has_everything():
+        copy = cluster.json("recovery", "status")["disk_copy"]["on"]
+        assert (copy["complete_at"] or 0) >= 1000 * now and not copy["files_lacking_replicas"], copy
+
+    eventually(has_everything)
+
+
+def policy(action: str, **further) -> str:
+    statement = {"Effect": "Allow", "Action": action} | further
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
 def must_work(response: dict):

@@ -1,20 +1,22 @@
 """This build opens and restores the clusters that released builds have stored."""
 
-import datetime
 import json
 import os
 import re
 import shutil
-import subprocess
+import ssl
+import tarfile
+import time
+from concurrent.futures import ThreadPoolExecutor
 from operator import itemgetter
 from pathlib import Path
 
 import pytest
 from stored_cluster import (
     DISKS,
-    MADE_AT,
     MADE_IN,
     METADATA,
+    OPENED_AT,
     SERVERS,
     Cluster,
     content,
@@ -26,20 +28,28 @@ from stored_cluster import (
 ARCHIVES = sorted((Path(__file__).parent / "clusters").glob("*.tar.xz"))
 assert ARCHIVES, "there is no stored cluster"
 MIB = 1 << 20
+WITHOUT_DISK_COPY = ("3aa9d76", "d67501b3", "f8b42e9d")
 
 
-@pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name.split(".")[0])
+def release(archive: Path) -> str:
+    return archive.name.split(".")[0]
+
+
+@pytest.fixture(params=ARCHIVES, ids=release)
 def stored(request, tmp_path) -> tuple[Cluster, dict]:
     """A stopped cluster on the day after it was stored, and its `expected.json`."""
     folder = tmp_path / "cluster"
     folder.mkdir()
-    subprocess.run(["tar", "--extract", "--file", request.param, "--directory", folder], check=True)
+    with tarfile.open(request.param) as archive:
+        # Python has filters from 3.11.4 on.
+        archive.extraction_filter = getattr(tarfile, "tar_filter", None)
+        archive.extractall(folder)
     for file in folder.glob("*/*.toml"):
         file.write_text(file.read_text().replace(str(MADE_IN), str(folder)))
     expected = json.loads((folder / "expected.json").read_text())
-    program, now = Path(os.environ["STRONGROOM_BIN"]), MADE_AT + datetime.timedelta(days=1)
+    program = Path(os.environ["STRONGROOM_BIN"])
     failures = request.session.testsfailed
-    with isolated(program, folder, tmp_path, now) as cluster:
+    with isolated(program, folder, tmp_path, OPENED_AT) as cluster:
         cluster.keys = expected["keys"]
         yield cluster, expected
     # The servers reserve much space, so only the cluster of a failed test stays.
@@ -60,6 +70,9 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
     is_answered(cluster, answers)
     cluster.run("check", "--deep")
     evidence_holds(cluster, expected)
+    if expected["level"] >= 9:
+        directory_admits(cluster, expected)
+        replication_is_remembered(cluster, expected)
 
     raise_level(cluster)
     is_answered(cluster, answers)
@@ -121,6 +134,65 @@ def test_a_stored_backup_is_restored(stored):
     raise_level(cluster)
     written = write(cluster, expected)
     is_answered(cluster, unchanged(expected["answers"]) + written)
+
+
+@pytest.mark.parametrize(
+    "stored",
+    [archive for archive in ARCHIVES if release(archive) not in WITHOUT_DISK_COPY],
+    ids=release,
+    indirect=True,
+)
+def test_a_stored_copy_on_the_disks_is_restored(stored):
+    """Method: all metadata servers and the backup are lost. The operator has the recovery key and
+    the authority's fingerprint.
+    """
+    cluster, expected = stored
+    for name in (*METADATA, "kept/backup"):
+        shutil.rmtree(cluster.folder / name)
+    authority = ssl.PEM_cert_to_DER_cert((cluster.folder / "kept/keys/ca.pem").read_text())
+    cluster.profile = cluster.folder / "operator/profile.toml"
+    kept = ["--recovery-key", "kept/recovery.key", "--authority", digest(authority)]
+    printed = deploy(cluster, "restore", *kept)
+    assert f"of the copy on {len(DISKS)} disks" in printed, printed
+
+    answers = expected["answers"] + expected["later"]
+    is_answered(cluster, answers)
+    assert cluster.ask("leaver", "s3", "list_buckets", {}) == {"Error": "InvalidAccessKeyId"}
+    evidence_holds(cluster, expected)
+    directory_admits(cluster, expected)
+    cluster.run("metadata", "release")
+    raise_level(cluster)
+    is_answered(cluster, unchanged(answers) + write(cluster, expected))
+
+
+def deploy(cluster: Cluster, action: str, *options: str) -> str:
+    """Runs `strongroom deploy` for one machine, and starts the servers that it asks for."""
+    asking = "touch {role}.start; while test -e {role}.start; do sleep 0.05; done"
+    (cluster.folder / "cluster.toml").write_text(f"""
+        [commands]
+        shell = "sh -c"
+        user = ""
+        program = "{cluster.program}"
+        data = "{cluster.folder}/{{role}}"
+        start = "{asking}"
+        restart = "{asking}"
+        stop = "true"
+
+        [servers.stored]
+        host = "127.0.0.1"
+        roles = ["metadata", "storage", "gateway"]
+        disks = {json.dumps([str(cluster.folder / "storage" / disk) for disk in DISKS])}
+    """)
+    with ThreadPoolExecutor() as pool:
+        printed = pool.submit(cluster.run, "deploy", action, "cluster.toml", *options)
+        while not printed.done():
+            for request in cluster.folder.glob("*.start"):
+                try:
+                    cluster.start(request.stem)
+                finally:
+                    request.unlink()
+            time.sleep(0.05)
+    return printed.result()
 
 
 def start(cluster: Cluster, *servers: str):
@@ -212,6 +284,27 @@ def evidence_holds(cluster: Cluster, expected: dict):
     for file in ("receipt.json", "new-receipt.json"):
         said = cluster.run("destroy", "verify", kept / file, *authority)
         assert "order 17" in said and "bucket doomed" in said, said
+
+
+def directory_admits(cluster: Cluster, expected: dict):
+    """The stored directory gives a token its role and its label."""
+    session = cluster.client("ada", "sts").assume_role_with_web_identity(**expected["sign_in"])
+    cluster.keys["ann"] = {
+        "aws_access_key_id": session["Credentials"]["AccessKeyId"],
+        "aws_secret_access_key": session["Credentials"]["SecretAccessKey"],
+        "aws_session_token": session["Credentials"]["SessionToken"],
+    }
+    read = cluster.client("ann").get_object(Bucket="secret", Key="coded", Range="bytes=0-99")
+    assert read["Body"].read() == content("secret/coded", 100)
+
+
+def replication_is_remembered(cluster: Cluster, expected: dict):
+    """The sender knows what it has left out, and the mirror has a state that it has replaced."""
+    (sent,) = cluster.json("dataset", "transfers", "s3://sent", user="ada")["replications"]
+    assert [it["key"] for it in sent["first_left_out"]] == ["own"]
+    printed = cluster.run("dataset", "recall", "s3://received", expected["past"], user="ada")
+    state = re.search(r"received--v\d+", printed)[0]
+    is_answered(cluster, [reading(state, "key", digest(b"first"))])
 
 
 def trails_are_whole(cluster: Cluster):
