@@ -11,11 +11,14 @@ use aws_sdk_s3::Client;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 use strongroom_tests::roles::Server;
 use strongroom_tests::{Joined, place, wait_until};
 use tokio::task::block_in_place;
 
 const BUCKET: &str = "upgraded";
+/// From this level on, a new cluster with a recovery key copies its metadata to the disks.
+const DISK_COPY_LEVEL: u64 = 9;
 
 /// The cluster's feature level, and the highest level that one of its servers knows. `None` if the leader's build is
 /// from before feature levels.
@@ -71,6 +74,17 @@ fn back_up(cluster: &Joined, name: &str) -> Option<PathBuf> {
     Some(backup)
 }
 
+/// Waits until the copy on the disks has all that was acknowledged so far.
+fn await_disk_copy(cluster: &Joined) {
+    let now = UNIX_EPOCH.elapsed().unwrap().as_millis();
+    wait_until("the copy on the disks goes on", SOON, || {
+        let status = cluster.attempt(&["recovery", "status", "--json"]).unwrap();
+        let status: Value = serde_json::from_slice(&status.stdout).unwrap_or_default();
+        let complete_at = status["disk_copy"]["on"]["complete_at"].as_u64();
+        complete_at.is_some_and(|at| u128::from(at) >= now)
+    });
+}
+
 /// Restarts a server with another program.
 fn upgrade(server: &mut Server, program: &Path) {
     server.stop().unwrap();
@@ -81,7 +95,7 @@ fn upgrade(server: &mut Server, program: &Path) {
 /// Servers of two builds work as one cluster. All servers are upgraded one after the other, and a metadata server goes
 /// back to the earlier build and forward again, without a failed request. New features are refused until every server
 /// knows them and an operator has raised the feature level. Then they work, and the rows of all servers are equal.
-/// A recovery key opens the backup that the earlier build has written.
+/// A recovery key opens the backup that the earlier build has written. A copy on the disks that it has begun goes on.
 /// Method: clients that never retry write, read, compare and list all the time, through a gateway of each build. The
 /// client of the earlier gateway ends before that is restarted, as if a load balancer had moved it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -94,9 +108,17 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         .await
         .unwrap();
     let old_backup = back_up(&cluster, "old");
+    let has_disk_copy = levels(&cluster).is_some_and(|(level, _)| level >= DISK_COPY_LEVEL);
+    let old_key = has_disk_copy.then(|| new_recovery_key(&cluster, "recovery.key"));
+    let copy_goes_on = |cluster: &Joined| {
+        if has_disk_copy {
+            await_disk_copy(cluster);
+        }
+    };
     let busy = Busy::start(&client, BUCKET, "upgrade");
     block_in_place(|| {
         busy.after(20);
+        copy_goes_on(&cluster);
         cluster.commands_become(&newer);
         cluster.command(&["status"]).unwrap();
         let checked = cluster.attempt(&["policy", "check"]).unwrap();
@@ -118,6 +140,7 @@ async fn servers_of_two_builds_work_as_one_cluster() {
             }
             cluster.restart_as(at, program).unwrap();
             busy.after(20);
+            copy_goes_on(&cluster);
         }
     });
 
@@ -165,7 +188,8 @@ async fn servers_of_two_builds_work_as_one_cluster() {
                     .count()
                     == 3
         });
-        let (key, _) = new_recovery_key(&cluster, "recovery.key");
+        copy_goes_on(&cluster);
+        let (key, _) = old_key.unwrap_or_else(|| new_recovery_key(&cluster, "recovery.key"));
         for backup in back_up(&cluster, "new").iter().chain(&old_backup) {
             rehearse(&cluster, backup, ["--recovery-key", &key]).unwrap();
         }
