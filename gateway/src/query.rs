@@ -1,14 +1,7 @@
 //! Queries of URLs, and percent-encoding.
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-
-/// Everything except the unreserved characters of RFC 3986.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'_')
-    .remove(b'.')
-    .remove(b'~');
-const ENCODED_IN_PATHS: &AsciiSet = &ENCODED.remove(b'/');
+use percent_encoding::{percent_decode_str, utf8_percent_encode};
+use sigv4::{ENCODED, ENCODED_IN_PATHS};
 
 /// The parameters of a query, decoded like a form: a plus is a space. Sorted by name, as signatures need them.
 #[derive(Debug, Default)]
@@ -44,6 +37,12 @@ impl Query {
     /// The value of the first parameter with this name.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.all(name).next()
+    }
+
+    /// The value of a parameter that is sent once.
+    pub(crate) fn single(&self, name: &str) -> Option<&str> {
+        let mut values = self.all(name);
+        values.next().filter(|_| values.next().is_none())
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {

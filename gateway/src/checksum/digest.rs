@@ -1,11 +1,14 @@
 //! The MD5 and the checksums of a body. [`background`](super::background) computes them beside the upload.
 
 use super::sha256::Sha256;
+use aws_lc_rs::digest::{Context, SHA512};
 use bytes::Bytes;
 use crc::{Algorithm, Crc};
-use s3s::crypto::{self, Checksum as _, Sha1, Sha512, XxHash3, XxHash64, XxHash128};
+use s3s::crypto::{self, Checksum as _, Sha1};
 use seal::md5::{self, Md5};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
+use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh64::Xxh64;
 
 /// Computes the MD5 and the checksums of a body.
 pub struct BodyHasher {
@@ -35,6 +38,19 @@ impl<T: crypto::Checksum + Send> Hasher for OfS3s<T> {
 
     fn finish(self: Box<Self>) -> Vec<u8> {
         self.0.finalize().as_ref().to_vec()
+    }
+}
+
+/// The state of any other algorithm, with the functions that update and finish it.
+struct OfFunctions<T>(T, fn(&mut T, &[u8]), fn(T) -> Vec<u8>);
+
+impl<T: Send> Hasher for OfFunctions<T> {
+    fn update(&mut self, bytes: &[u8]) {
+        self.1(&mut self.0, bytes);
+    }
+
+    fn finish(self: Box<Self>) -> Vec<u8> {
+        self.2(self.0)
     }
 }
 
@@ -147,11 +163,25 @@ impl ChecksumHasher {
             ChecksumAlgorithm::Crc32c => Box::new(Crc::new(Algorithm::Crc32c)),
             ChecksumAlgorithm::Sha1 => Box::new(OfS3s(Sha1::new())),
             ChecksumAlgorithm::Sha256 => Box::new(OfS3s(Sha256::new())),
-            ChecksumAlgorithm::Sha512 => Box::new(OfS3s(Sha512::new())),
+            ChecksumAlgorithm::Sha512 => {
+                Box::new(OfFunctions(Context::new(&SHA512), Context::update, |sum| {
+                    sum.finish().as_ref().into()
+                }))
+            }
             ChecksumAlgorithm::Md5 => Box::new(OfS3s(crypto::Md5::new())),
-            ChecksumAlgorithm::XxHash64 => Box::new(OfS3s(XxHash64::new())),
-            ChecksumAlgorithm::XxHash3 => Box::new(OfS3s(XxHash3::new())),
-            ChecksumAlgorithm::XxHash128 => Box::new(OfS3s(XxHash128::new())),
+            ChecksumAlgorithm::XxHash64 => {
+                Box::new(OfFunctions(Xxh64::new(0), Xxh64::update, |sum| {
+                    sum.digest().to_be_bytes().into()
+                }))
+            }
+            ChecksumAlgorithm::XxHash3 => Box::new(OfFunctions(Xxh3::new(), Xxh3::update, |sum| {
+                sum.digest().to_be_bytes().into()
+            })),
+            ChecksumAlgorithm::XxHash128 => {
+                Box::new(OfFunctions(Xxh3::new(), Xxh3::update, |sum| {
+                    sum.digest128().to_be_bytes().into()
+                }))
+            }
             _ => Box::new(Crc::new(Algorithm::Crc64Nvme)),
         };
         Self { algorithm, hasher }

@@ -13,8 +13,8 @@ use crate::checksum::sha256::Sha256;
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use s3s::crypto::Checksum as _;
+use sigv4::SigningKey;
 use subtle::ConstantTimeEq;
-use zeroize::Zeroizing;
 
 /// More than the trailers of any client.
 const MAX_TRAILER_BYTES: usize = 16 << 10;
@@ -28,10 +28,9 @@ const TRAILER_SIGNATURE: &str = "x-amz-trailer-signature";
 /// The signatures of a request, of its chunks and of its trailers. Each covers the one before it, so no chunk can be
 /// removed, repeated or moved.
 pub(crate) struct SignatureChain {
-    /// The signing key, derived from the secret for one day and region.
-    pub(crate) key: Zeroizing<[u8; 32]>,
-    /// `20261122T210135Z`, a line feed, and `20261122/REGION/s3/aws4_request`.
-    pub(crate) scope: String,
+    pub(crate) key: SigningKey,
+    /// When the request was signed.
+    pub(crate) time: String,
     /// The last signature, in hexadecimal digits.
     pub(crate) last: String,
 }
@@ -162,10 +161,7 @@ impl AwsChunks {
 
 impl SignatureChain {
     fn check_chunk(&mut self, sum: Sha256, signature: &str) -> Result<(), BodyError> {
-        let (empty, hash) = (
-            s3s_sigv4::EMPTY_STRING_SHA256_HASH,
-            hex::encode(sum.finalize()),
-        );
+        let (empty, hash) = (sigv4::EMPTY_SHA256, hex::encode(sum.finalize()));
         self.check("PAYLOAD", &format!("{empty}\n{hash}"), signature.as_bytes())
     }
 
@@ -190,9 +186,9 @@ impl SignatureChain {
 
     /// Checks the next signature. `kind` and `lines` are what differs between the signed texts of chunks and trailers.
     fn check(&mut self, kind: &str, lines: &str, signature: &[u8]) -> Result<(), BodyError> {
-        let (scope, last) = (&self.scope, &self.last);
-        let text = format!("AWS4-HMAC-SHA256-{kind}\n{scope}\n{last}\n{lines}");
-        let expected = hex::encode(s3s_sigv4::calculate_signature_with_key(&text, &self.key));
+        let (time, scope, last) = (&self.time, self.key.scope(), &self.last);
+        let text = format!("AWS4-HMAC-SHA256-{kind}\n{time}\n{scope}\n{last}\n{lines}");
+        let expected = self.key.sign(&text);
         if !bool::from(expected.as_bytes().ct_eq(signature)) {
             return Err(BodyError::ChunkSignature);
         }
@@ -296,11 +292,9 @@ mod tests {
     /// example with a trailer in Amazon's documentation.
     fn check(body: &[u8], piece: usize) -> Decoded {
         let secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
-        let date = s3s_sigv4::AmzDate::parse("20130524T000000Z").expect("a date");
-        let key = s3s_sigv4::derive_signing_key(secret, &date, "us-east-1", "s3");
         let chain = SignatureChain {
-            key: Zeroizing::new(key),
-            scope: "20130524T000000Z\n20130524/us-east-1/s3/aws4_request".into(),
+            key: SigningKey::new(secret, "20130524", "us-east-1", "s3"),
+            time: "20130524T000000Z".into(),
             last: "106e2a8a18243abcf37539882f36619c00e2dfc72633413f02d3b74544bfeb8e".into(),
         };
         decode(AwsChunks::new(66_560, Some(chain)), body, piece)

@@ -20,7 +20,6 @@ use http::request::Parts;
 use http_body_util::{BodyExt, Limited};
 use s3s::S3ErrorCode;
 use s3s::crypto::{Checksum, Sha256};
-use s3s_sigv4::Payload;
 use std::sync::Arc;
 
 /// A policy of 20 KiB takes up to three times as much in a form.
@@ -62,8 +61,8 @@ pub(super) async fn check(
     let caller = authenticator.caller(key).await?;
     let body = read(parts, body, limits).await?;
     let hash = hex::encode(Sha256::checksum(&body));
-    let (query, payload) = (Query::parse(parts.uri.query()), Payload::SingleChunk(&hash));
-    match claim.verify(parts, &query, payload, caller.secret().expose()) {
+    let query = Query::parse(parts.uri.query());
+    match claim.verify(parts, &query, &hash, caller.secret().expose()) {
         Ok(()) => Ok(SignedRequest { caller, body }),
         Err(_) => Err(IamError::signature(
             "SignatureDoesNotMatch",

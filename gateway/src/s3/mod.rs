@@ -12,7 +12,7 @@
 //! protocol/       S3's words in headers, queries and documents. No I/O
 //! ```
 //!
-//! Of the crate s3s, only its types, its XML and its arithmetic of signatures are used.
+//! Of the crate s3s, only its types and its XML are used.
 
 mod batch;
 mod bucket;

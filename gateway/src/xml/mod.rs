@@ -5,6 +5,7 @@
 //! character on, and escapes the ampersand of a reference. So each control character is *masked* by a random token before
 //! s3s writes the document, and *unmasked* as a reference in the finished document.
 
+pub(crate) mod documents;
 mod read;
 mod schema;
 

@@ -21,7 +21,7 @@ const MAX_TAGS: usize = 1 << 17;
 /// # Errors
 /// `MalformedXML`: it is not a document of this type, or has text or an element in the wrong place.
 pub(crate) fn parse<T: for<'xml> Deserialize<'xml>>(bytes: &[u8]) -> S3Result<T> {
-    let text = std::str::from_utf8(bytes).map_err(malformed)?;
+    let text = utf8(bytes)?;
     // Other control characters are accepted although XML does not allow them, because SDKs send them in the keys that
     // they delete.
     if text.contains('\0') || text.matches('<').count() > MAX_TAGS {
@@ -44,22 +44,22 @@ fn checked(document: &str) -> S3Result<Cow<'_, str>> {
     loop {
         let start = position(&reader)?;
         match reader.read_event().map_err(malformed)? {
-            Event::Start(element) => place.enter(element.name().as_ref())?,
+            Event::Start(element) => place.enter(utf8(element.name().as_ref())?)?,
             Event::Empty(element) => {
-                place.enter(element.name().as_ref())?;
+                place.enter(utf8(element.name().as_ref())?)?;
                 place.open.pop();
             }
             Event::End(_) => drop(place.open.pop()),
-            Event::Text(text) => place.check_text(&text)?,
+            Event::Text(text) => place.check_text(utf8(&text)?)?,
             Event::GeneralRef(name) => {
                 // A named entity is never white space.
                 let character = name.resolve_char_ref().ok().flatten().unwrap_or('&');
                 place.check_text(character.encode_utf8(&mut [0; 4]))?;
             }
             Event::CData(text) => {
-                place.check_text(&text)?;
+                place.check_text(utf8(&text)?)?;
                 rewritten.push_str(&document[copied..start]);
-                rewritten.push_str(&escape(&text));
+                rewritten.push_str(&escape(utf8(&text)?));
                 copied = position(&reader)?;
             }
             Event::Comment(_) | Event::Decl(_) | Event::PI(_) | Event::DocType(_) => {}
@@ -101,7 +101,12 @@ impl Place {
 
     fn check_text(&self, text: &str) -> S3Result<()> {
         let is_blank = || text.bytes().all(|byte| b" \t\r\n".contains(&byte));
+        let fits_header = || text.bytes().all(|byte| matches!(byte, b'\t' | b' '..=b'~'));
         match self.open.last() {
+            // s3s checks only ETags that are in quotes.
+            Some((name, None)) if name == "ETag" && !fits_header() => {
+                Err(S3ErrorCode::MalformedXML.into())
+            }
             Some((_, None)) => Ok(()),
             _ if is_blank() => Ok(()),
             Some((parent, Some(_))) => Err(s3_error!(
@@ -113,6 +118,10 @@ impl Place {
     }
 }
 
+fn utf8(bytes: &[u8]) -> S3Result<&str> {
+    std::str::from_utf8(bytes).map_err(malformed)
+}
+
 fn malformed<E>(_: E) -> S3Error {
     S3ErrorCode::MalformedXML.into()
 }
@@ -120,7 +129,8 @@ fn malformed<E>(_: E) -> S3Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use s3s::dto::{AccessControlPolicy, CreateBucketConfiguration, Delete};
+    use crate::xml::documents::CreateBucketConfiguration;
+    use s3s::dto::{AccessControlPolicy, Delete};
 
     fn keys(document: &str) -> Option<Vec<String>> {
         let parsed = parse::<Delete>(document.as_bytes());
@@ -217,5 +227,17 @@ mod tests {
         };
         assert!(keys(&document(MAX_TAGS)).is_some());
         assert!(keys(&document(MAX_TAGS + 1)).is_none());
+    }
+
+    /// An ETag has only characters that a header can have, with or without quotes.
+    #[test]
+    fn etags_are_printable() {
+        for (etag, is_read) in [("a-1", true), ("*", true), ("ä", false), ("a&#10;", false)] {
+            for quote in ["", "&quot;"] {
+                let object = format!("<Object><Key/><ETag>{quote}{etag}{quote}</ETag></Object>");
+                let keys = keys(&format!("<Delete>{object}</Delete>"));
+                assert_eq!(keys.is_some(), is_read, "{object}");
+            }
+        }
     }
 }

@@ -6,6 +6,8 @@ use crate::verdicts::{
     statement, world,
 };
 use crate::wire::{Ask, Reply, ask, exchange};
+use aws_lc_rs::hmac;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
@@ -81,7 +83,12 @@ fn version_2(method: &'static str, seconds: i64) -> Ask {
     ask(method, "/bucket/old")
         .query("AWSAccessKeyId", ACCESS_KEY)
         .query("Expires", &expires)
-        .query("Signature", &s3s_sigv2::calculate_signature(SECRET, &text))
+        .query("Signature", &sign_version_2(&text))
+}
+
+fn sign_version_2(text: &str) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, SECRET.as_bytes());
+    BASE64_STANDARD.encode(hmac::sign(&key, text.as_bytes()))
 }
 
 async fn as_it_is(request: Ask, at: SocketAddr) -> Reply {
@@ -151,7 +158,7 @@ async fn version_2_is_accepted_in_a_header() {
             "{}\n\n\n{date}\nx-amz-acl:private\n{resource}",
             request.method
         );
-        let signature = s3s_sigv2::calculate_signature(SECRET, &text);
+        let signature = sign_version_2(&text);
         let request = request
             .header("x-amz-acl", "private")
             .header("date", &date)
@@ -164,6 +171,22 @@ async fn version_2_is_accepted_in_a_header() {
     assert_eq!(send(acl, "/bucket/?acl", 0).await, 200);
     assert_eq!(send(put(), "/bucket/key", 0).await, 200);
     assert_eq!(send(put(), "/bucket/key", 3600).await, 403);
+}
+
+/// The time that counts for Version 2 is the signed one.
+/// Method: a request with `x-amz-date`; then the same with that header in the query, beside an unsigned `Date`.
+#[tokio::test]
+async fn version_2_takes_no_unsigned_date() {
+    let world = World::with(|config| config.signature_v2 = true).await;
+    let date = httpdate::fmt_http_date(SystemTime::now());
+    let signature = sign_version_2(&format!("GET\n\n\n\nx-amz-date:{date}\n/"));
+    let list = ask("GET", "/")
+        .header("date", &date)
+        .header("authorization", &format!("AWS {ACCESS_KEY}:{signature}"));
+    let signed = list.clone().header("x-amz-date", &date);
+    assert_eq!(as_it_is(signed, world.address).await.status, 200);
+    let moved = as_it_is(list.query("x-amz-date", &date), world.address).await;
+    assert_eq!(moved.code(), "SignatureDoesNotMatch");
 }
 
 /// Version 2 does not sign the parameters that name Strongroom's own operations, so they cannot be added to such a URL.
@@ -179,7 +202,7 @@ async fn a_url_of_version_2_opens_no_other_operation() {
         ask(method, "/bucket")
             .query("AWSAccessKeyId", ACCESS_KEY)
             .query("Expires", &expires)
-            .query("Signature", &s3s_sigv2::calculate_signature(SECRET, &text))
+            .query("Signature", &sign_version_2(&text))
     };
     assert_eq!(as_it_is(url("GET"), at).await.all("Key"), ["old"]);
     for request in [

@@ -117,6 +117,8 @@ async fn an_unsigned_hash_only_restricts() {
     let right = "2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824";
     for (value, status) in [
         (right, 200),
+        ("LPJNul+wow4m6DsqxbninhsWHlwfp0JecwQzYpOLmCQ=", 200),
+        ("47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=", 400),
         ("UNSIGNED-PAYLOAD", 200),
         (&"0".repeat(64), 400),
         ("STREAMING-UNSIGNED-PAYLOAD-TRAILER", 501),

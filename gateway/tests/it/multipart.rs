@@ -438,6 +438,7 @@ async fn uploads_are_listed() {
 #[tokio::test]
 async fn checksums_are_kept() {
     let lab = Lab::new().await;
+    lab.world.service.core.raise_level().await.expect("raised");
     let parts = [noise(1, PART), noise(2, 1000)];
     // Computed by Python's zlib, hashlib and awscrt for the same bytes.
     for (name, kind) in [
@@ -448,6 +449,8 @@ async fn checksums_are_kept() {
         ("CRC64NVME", "FULL_OBJECT"),
         ("SHA1", "COMPOSITE"),
         ("SHA256", "COMPOSITE"),
+        ("SHA512", "COMPOSITE"),
+        ("XXHASH128", "COMPOSITE"),
     ] {
         let what = format!("{name} {kind}");
         let header = format!("x-amz-checksum-{}", name.to_ascii_lowercase());
@@ -486,6 +489,9 @@ async fn checksums_are_kept() {
             ));
             sums.push(sum);
         }
+        let list = ask("GET", "/bucket/key").query("uploadId", &id);
+        let listed = list.send(lab.at).await.all(&format!("Checksum{name}"));
+        assert_eq!(listed, sums, "{what}");
         let another = if name == "SHA1" {
             "x-amz-checksum-crc32"
         } else {

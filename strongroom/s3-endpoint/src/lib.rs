@@ -54,7 +54,7 @@ use balancer::{Balancer, Connector, Tunnel};
 use bytes::Bytes;
 use credential_cache::CredentialCache;
 use messages::accounts::Credential;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use reqwest::{Body, Certificate, Method, Request, Url};
 use signature::{AwsCredentials, Signable};
 use std::fs;
@@ -69,14 +69,6 @@ pub const TIMEOUT: Duration = Duration::from_secs(600);
 const BACKUP_PROXY: &str = "STRONGROOM_BACKUP_PROXY";
 /// The first of these that is set names the proxy of a user.
 const USER_PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"];
-
-/// What is encoded in a path, as in the text that is signed.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'/')
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 
 /// A store, and who asks it.
 pub struct S3Endpoint {
@@ -277,7 +269,7 @@ impl S3Endpoint {
 
     fn url_of(&self, path: &str, query: &[(&str, &str)]) -> Url {
         let mut url = self.endpoints().first().clone();
-        url.set_path(&utf8_percent_encode(path, ENCODED).to_string());
+        url.set_path(&utf8_percent_encode(path, sigv4::ENCODED_IN_PATHS).to_string());
         url.query_pairs_mut().clear().extend_pairs(query);
         // A form has a plus for a space. In a signed query it is a plus.
         let encoded = url.query().unwrap_or_default().replace('+', "%20");

@@ -1,19 +1,14 @@
 //! Signs requests to S3 and STS with Signature Version 4.
 
-use anyhow::{Result, anyhow, ensure};
-use percent_encoding::{AsciiSet, utf8_percent_encode};
+use anyhow::{Result, ensure};
+use percent_encoding::utf8_percent_encode;
 use reqwest::Request;
 use reqwest::header::{ACCEPT_ENCODING, AUTHORIZATION, HeaderName, HeaderValue};
-use s3s_sigv4::{AmzDate, Payload};
+use sigv4::{ALGORITHM, ENCODED, ENCODED_IN_PATHS, SigningKey, UNSIGNED_PAYLOAD};
+use std::borrow::Cow;
 use time::OffsetDateTime;
 use time::macros::format_description;
 use zeroize::Zeroizing;
-
-/// For a request without a signed body.
-const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
-
-/// What is encoded in a name or a value of a query.
-const ENCODED_IN_QUERY: &AsciiSet = &super::ENCODED.add(b'/');
 
 /// Who signs. Only tests can print it.
 #[derive(Clone, PartialEq, Eq)]
@@ -80,10 +75,9 @@ impl Signer {
         headers: &[(&str, &str)],
         payload: &str,
     ) -> Result<String> {
-        let mut head = format!("{method} {}", utf8_percent_encode(path, super::ENCODED));
+        let mut head = format!("{method} {}", utf8_percent_encode(path, ENCODED_IN_PATHS));
         for (at, (name, value)) in query.iter().enumerate() {
-            let [name, value] =
-                [name, value].map(|text| utf8_percent_encode(text, ENCODED_IN_QUERY));
+            let [name, value] = [name, value].map(|text| utf8_percent_encode(text, ENCODED));
             head += &format!("{}{name}={value}", if at == 0 { '?' } else { '&' });
         }
         head += " HTTP/1.1\r\n";
@@ -135,9 +129,10 @@ impl Signable<'_> {
     ) -> Result<()> {
         let format = format_description!("[year][month][day]T[hour][minute][second]Z");
         let date = OffsetDateTime::now_utc().format(format)?;
+        let payload = self.body_sha256.unwrap_or(UNSIGNED_PAYLOAD);
         let mut headers = vec![
             ("host", host),
-            ("x-amz-content-sha256", self.body_sha256.unwrap_or(UNSIGNED)),
+            ("x-amz-content-sha256", payload),
             ("x-amz-date", date.as_str()),
         ];
         if let Some(token) = &credentials.token {
@@ -151,23 +146,19 @@ impl Signable<'_> {
         // Proxies in front of a store rewrite this header.
         headers.retain(|(name, _)| *name != ACCEPT_ENCODING.as_str());
         let names: Vec<&str> = headers.iter().map(|(name, _)| *name).collect();
-        let canonical = s3s_sigv4::create_canonical_request(
+        let request = sigv4::Request {
             method,
-            self.path,
-            self.query,
-            &headers,
-            self.body_sha256
-                .map_or(Payload::Unsigned, Payload::SingleChunk),
-        );
-        let day = AmzDate::parse(&date).map_err(|_| anyhow!("the clock is wrong: {date}"))?;
-        let (region, service) = (self.region, self.service);
-        let text = s3s_sigv4::create_string_to_sign(&canonical, &day, region, service);
-        let secret = credentials.secret.as_bytes();
-        let signature = s3s_sigv4::calculate_signature(&text, secret, &day, region, service);
+            path: &Cow::from(utf8_percent_encode(self.path, ENCODED_IN_PATHS)),
+            query: self.query,
+            headers: &headers,
+            payload,
+        };
+        let key = SigningKey::new(&credentials.secret, &date[..8], self.region, self.service);
+        let signature = key.sign_request(&date, &request);
         let authorization = format!(
-            "AWS4-HMAC-SHA256 Credential={}/{}/{region}/{service}/aws4_request, SignedHeaders={}, Signature={signature}",
+            "{ALGORITHM} Credential={}/{}, SignedHeaders={}, Signature={signature}",
             credentials.key,
-            day.fmt_date(),
+            key.scope(),
             names.join(";"),
         );
         write(AUTHORIZATION.as_str(), &authorization)

@@ -8,12 +8,14 @@
 //! A client without a valid signature learns nothing else, not even which operations exist. The signature of a form is
 //! in its body, and is verified where that is read.
 
+mod authorization;
 mod body_encoding;
 mod signing_date;
 pub(crate) mod version_2;
 pub(crate) mod version_4;
 
-pub(crate) use signing_date::single_value;
+pub(crate) use authorization::Credential;
+pub(crate) use signing_date::{SigningDate, single_value};
 
 use super::authenticator::Authenticator;
 use super::caller::{Caller, Requester};
@@ -21,18 +23,17 @@ use super::region::{is_region, wrong_region};
 use crate::http::aws_chunks::SignatureChain;
 use crate::http::upload_body::BodyEncoding;
 use crate::query::Query;
+use authorization::{QUERY_CREDENTIAL, QUERY_SIGNATURE};
+use body_encoding::ContentSha256;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
 use s3s::{S3ErrorCode, S3Result, s3_error};
-use s3s_sigv4::{AmzContentSha256, Payload};
 use std::sync::Arc;
 use std::time::Duration;
 use version_4::{CONTENT_SHA256, Claim};
 
 /// The header with the token of a session. Presigned URLs have it as a parameter.
 pub(crate) const SECURITY_TOKEN: &str = "x-amz-security-token";
-const QUERY_SIGNATURE: &str = "X-Amz-Signature";
-const QUERY_CREDENTIAL: &str = "X-Amz-Credential";
 
 /// Who makes a request, and how that was proven.
 pub(crate) struct Identity {
@@ -154,19 +155,19 @@ impl Verifier {
         query: &Query,
         token: Option<&str>,
     ) -> S3Result<(Identity, Option<SignatureChain>)> {
-        let region = claim.credential.aws_region;
+        let region = claim.credential.region;
         self.check_region(region, place)?;
         let age = claim.check(parts, "s3")?;
         let (payload, signs_chunks) = match place {
             SignaturePlace::Header => signed_payload(parts)?,
             // Whoever holds a presigned URL can add this header, so it may only restrict the body.
-            _ if declared_by_signer(parts)?.is_some_and(|kind| kind.is_streaming()) => {
+            _ if declared_by_signer(parts)?.is_some_and(|kind| kind.is_chunked()) => {
                 return Err(s3_error!(
                     NotImplemented,
                     "A presigned URL cannot have a body in aws-chunks."
                 ));
             }
-            _ => (Payload::Unsigned, false),
+            _ => (sigv4::UNSIGNED_PAYLOAD, false),
         };
         let caller = self.caller(claim.credential.access_key_id, token).await?;
         let secret = caller.secret().expose();
@@ -236,7 +237,7 @@ pub(crate) fn named_key<'r>(parts: &'r Parts, query: &'r Query) -> &'r str {
 }
 
 /// What a signature in a header says about the body, and whether its chunks are signed.
-fn signed_payload(parts: &Parts) -> S3Result<(Payload<'_>, bool)> {
+fn signed_payload(parts: &Parts) -> S3Result<(&str, bool)> {
     let missing = |name| s3_error!(InvalidRequest, "missing header: {name}");
     let sent =
         single_value(&parts.headers, CONTENT_SHA256).ok_or_else(|| missing(CONTENT_SHA256))?;
@@ -246,18 +247,15 @@ fn signed_payload(parts: &Parts) -> S3Result<(Payload<'_>, bool)> {
             "AWS4-ECDSA-P256-SHA256 is not implemented."
         ));
     }
-    let has_trailer = declared_by_signer(parts)?.is_some_and(|kind| kind.has_trailer());
+    let has_trailer = declared_by_signer(parts)?.is_some() && sent.ends_with("-TRAILER");
     if has_trailer && !parts.headers.contains_key("x-amz-trailer") {
         return Err(missing("x-amz-trailer"));
     }
     // The signed text has the header as it is sent.
-    Ok((
-        Payload::SingleChunk(sent),
-        sent.starts_with("STREAMING-AWS4-HMAC"),
-    ))
+    Ok((sent, sent.starts_with("STREAMING-AWS4-HMAC")))
 }
 
-fn declared_by_signer(parts: &Parts) -> S3Result<Option<AmzContentSha256>> {
+fn declared_by_signer(parts: &Parts) -> S3Result<Option<ContentSha256>> {
     let declared = body_encoding::declared(&parts.headers);
     declared.map_err(|_| s3_error!(SignatureDoesNotMatch, "invalid header: {CONTENT_SHA256}"))
 }

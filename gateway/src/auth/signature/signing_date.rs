@@ -7,27 +7,64 @@ use http::HeaderMap;
 use http::header::DATE;
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
-use s3s_sigv4::AmzDate;
+use std::time::SystemTime;
+use time::Date;
+
+/// A text of the form `19941106T084937Z`.
+pub(crate) struct SigningDate(String);
+
+impl SigningDate {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (day, time) = text.strip_suffix('Z')?.split_once('T')?;
+        (is_digits(day, 8) && is_digits(time, 6)).then(|| Self(text.to_owned()))
+    }
+
+    pub(super) fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    pub(crate) fn day(&self) -> &str {
+        &self.0[..8]
+    }
+
+    /// `None`: there is no such day or time.
+    pub(super) fn time(&self) -> Option<SystemTime> {
+        let [hour, minute, second] = [9, 11, 13].map(|at| self.0[at..at + 2].parse().ok());
+        let time = parse_day(self.day())?.with_hms(hour?, minute?, second?);
+        Some(time.ok()?.assume_utc().into())
+    }
+}
+
+/// Reads a day like `19941106`.
+pub(super) fn parse_day(text: &str) -> Option<Date> {
+    let text = is_digits(text, 8).then_some(text)?;
+    let month = text[4..6].parse::<u8>().ok()?.try_into().ok()?;
+    Date::from_calendar_date(text[..4].parse().ok()?, month, text[6..].parse().ok()?).ok()
+}
+
+fn is_digits(text: &str, length: usize) -> bool {
+    text.len() == length && text.bytes().all(|byte| byte.is_ascii_digit())
+}
 
 /// The time of signing in the headers of a request.
-pub(super) fn in_headers(headers: &HeaderMap) -> S3Result<AmzDate> {
+pub(super) fn in_headers(headers: &HeaderMap) -> S3Result<SigningDate> {
     let parsed = match (
         single_value(headers, "x-amz-date"),
         single_value(headers, DATE.as_str()),
     ) {
         // Version 2 writes it like `Date`.
         (Some(date), _) if date.contains(',') => {
-            AmzDate::parse(&to_amz_date(date).unwrap_or_default())
+            SigningDate::parse(&to_amz_date(date).unwrap_or_default())
         }
-        (Some(date), _) => AmzDate::parse(date),
+        (Some(date), _) => SigningDate::parse(date),
         (None, date) => {
             let date = date.and_then(to_amz_date);
-            AmzDate::parse(
+            SigningDate::parse(
                 &date.ok_or_else(|| s3_error!(InvalidRequest, "missing header: x-amz-date"))?,
             )
         }
     };
-    parsed.map_err(|_| s3_error!(InvalidRequest, "invalid header: x-amz-date"))
+    parsed.ok_or_else(|| s3_error!(InvalidRequest, "invalid header: x-amz-date"))
 }
 
 /// The value of a header that is sent once, as text.
@@ -79,8 +116,25 @@ mod tests {
             for (name, value) in sent {
                 headers.append(*name, http::HeaderValue::from_static(value));
             }
-            let found = in_headers(&headers).ok().map(|date| date.fmt_iso8601());
+            let found = in_headers(&headers).ok().map(|date| date.0);
             assert_eq!(found.as_deref(), expected, "{sent:?}");
+        }
+    }
+
+    /// A time has one form, and must exist.
+    #[test]
+    fn times_are_strict() {
+        let time = |text| SigningDate::parse(text)?.time();
+        let expected = httpdate::parse_http_date("Sun, 06 Nov 1994 08:49:37 GMT");
+        assert_eq!(time("19941106T084937Z"), expected.ok());
+        for bad in [
+            "19941106T084937",
+            "+9941106T084937Z",
+            "199ä106T084937Z",
+            "19940230T084937Z",
+            "19941106T244937Z",
+        ] {
+            assert_eq!(time(bad), None, "{bad}");
         }
     }
 }

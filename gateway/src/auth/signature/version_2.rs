@@ -6,12 +6,20 @@
 use super::signing_date::{self, single_value};
 use super::version_4::{age, compare, expired};
 use crate::query::Query;
+use aws_lc_rs::hmac;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use http::request::Parts;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
-use s3s_sigv2::Mode;
+use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 const ACCESS_KEY: &str = "AWSAccessKeyId";
+/// The parameters that botocore signs.
+const SIGNED_PARAMETERS: &str = "\
+    accelerate acl analytics cors defaultObjectAcl delete inventory lifecycle location logging metrics notification \
+    object-lock partNumber policy replication requestPayment response-cache-control response-content-disposition \
+    response-content-encoding response-content-language response-content-type response-expires restore select \
+    select-type storageClass tagging torrent uploadId uploads versionId versioning versions website";
 
 /// A signature that is not verified yet.
 pub(super) struct Claim<'r> {
@@ -49,9 +57,13 @@ pub(crate) fn refusal(what: &str) -> S3Error {
 
 /// Whether the signature covers a parameter with this name.
 pub(crate) fn covers(parameter: &str) -> bool {
-    let query = [(parameter.to_owned(), String::new())];
-    s3s_sigv2::create_string_to_sign(Mode::PresignedUrl, "", "", Some(&query), &[], None)
-        .contains('?')
+    SIGNED_PARAMETERS.split(' ').any(|name| name == parameter)
+}
+
+/// The signature of a string to sign, or of the policy of a form.
+pub(crate) fn sign(secret: &str, text: &str) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
+    BASE64_STANDARD.encode(hmac::sign(&key, text.as_bytes()))
 }
 
 /// Verifies the signature. `bucket` is the one that the host names.
@@ -62,7 +74,7 @@ pub(super) fn verify(
     bucket: Option<&str>,
     secret: &str,
 ) -> S3Result<()> {
-    let mode = if claim.is_in_query {
+    let date = if claim.is_in_query {
         let expires = query
             .get("Expires")
             .and_then(|text| text.parse::<u64>().ok());
@@ -70,12 +82,14 @@ pub(super) fn verify(
         expires
             .filter(|expires| *expires >= now)
             .ok_or_else(expired)?;
-        Mode::PresignedUrl
+        query.get("Expires")
     } else {
         age(&signing_date::in_headers(&parts.headers)?, None)?;
-        Mode::HeaderAuth
+        // `x-amz-date` replaces `Date`, and is signed among the headers.
+        single_value(&parts.headers, "date")
+            .filter(|_| single_value(&parts.headers, "x-amz-date").is_none())
     };
-    // A repeated parameter would be left out of the signed text.
+    // Signers do not agree on the signed text of a repeated parameter.
     if query.pairs().windows(2).any(|pair| pair[0].0 == pair[1].0) {
         return Err(S3ErrorCode::SignatureDoesNotMatch.into());
     }
@@ -97,13 +111,12 @@ pub(super) fn verify(
             return Err(S3ErrorCode::SignatureDoesNotMatch.into());
         }
     }
+    let head = signed_head(parts.method.as_str(), date.unwrap_or_default(), &headers);
+    let host = bucket.map(|name| format!("/{name}")).unwrap_or_default();
+    let parameters = signed_parameters(query);
     let fits = |path: &str| {
-        let (method, query) = (parts.method.as_str(), Some(query.pairs()));
-        let text = s3s_sigv2::create_string_to_sign(mode, method, path, query, &headers, bucket);
-        compare(
-            &s3s_sigv2::calculate_signature(secret, &text),
-            claim.signature,
-        )
+        let text = format!("{head}{host}{path}{parameters}");
+        compare(&sign(secret, &text), claim.signature)
     };
     let path = parts.uri.path();
     // botocore signs the path of a bucket with a slash at its end.
@@ -111,5 +124,57 @@ pub(super) fn verify(
     match fits(path) {
         Err(_) if is_bucket => fits(&format!("{path}/")),
         verified => verified,
+    }
+}
+
+/// The lines of the signed text before the path.
+fn signed_head(method: &str, date: &str, headers: &[(&str, &str)]) -> String {
+    let mut by_name = BTreeMap::<&str, Vec<&str>>::new();
+    for (name, value) in headers {
+        by_name.entry(name).or_default().push(value.trim());
+    }
+    let [md5, kind] = ["content-md5", "content-type"]
+        .map(|name| by_name.remove(name).unwrap_or_default().join(","));
+    let mut text = format!("{method}\n{md5}\n{kind}\n{date}\n");
+    for (name, values) in by_name {
+        if name.starts_with("x-amz-") {
+            text.extend([name, ":", &values.join(","), "\n"]);
+        }
+    }
+    text
+}
+
+/// The signed text after the path.
+fn signed_parameters(query: &Query) -> String {
+    let mut text = String::new();
+    for (name, value) in query.pairs().iter().filter(|(name, _)| covers(name)) {
+        let before = if text.is_empty() { "?" } else { "&" };
+        let equals = if value.is_empty() { "" } else { "=" };
+        text.extend([before, name, equals, value]);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The signed text has the content headers, every `x-amz-*` header and the listed parameters, in order.
+    #[test]
+    fn the_signed_text_is_canonical() {
+        let headers = [
+            ("x-amz-b", " 2 "),
+            ("host", "h"),
+            ("content-type", "t"),
+            ("x-amz-a", ""),
+            ("x-amz-b", "1"),
+            ("content-type", "u"),
+        ];
+        assert_eq!(
+            signed_head("PUT", "9", &headers),
+            "PUT\n\nt,u\n9\nx-amz-a:\nx-amz-b:2,1\n"
+        );
+        let query = Query::parse(Some("versionId=a%2Fb&prefix=c&tagging="));
+        assert_eq!(signed_parameters(&query), "?tagging&versionId=a/b");
     }
 }

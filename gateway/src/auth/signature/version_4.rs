@@ -1,19 +1,18 @@
-//! Signature Version 4, in a header or in a presigned URL. `s3s-sigv4` parses it and does the arithmetic.
+//! Signature Version 4, in a header or in a presigned URL. The crate `sigv4` does the arithmetic.
 
-use super::signing_date::{self, single_value};
+use super::authorization::{Authorization, Credential, QUERY_SIGNATURE, is_hex_digest};
+use super::signing_date::{self, SigningDate, single_value};
 use crate::http::aws_chunks::SignatureChain;
 use crate::query::{Query, percent_decode};
 use http::header::AUTHORIZATION;
 use http::request::Parts;
+use percent_encoding::utf8_percent_encode;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
-use s3s_sigv4::{
-    AmzDate, AuthorizationV4, CredentialV4, ParseAuthorizationError, Payload, PresignedUrlV4,
-};
-use std::time::{Duration, SystemTime};
+use sigv4::{ALGORITHM, ENCODED_IN_PATHS};
+use std::borrow::Cow;
+use std::time::Duration;
 use subtle::ConstantTimeEq;
-use zeroize::Zeroizing;
 
-pub(crate) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// The header with the hash of the body, or with the kind of its chunks.
 pub(crate) const CONTENT_SHA256: &str = "x-amz-content-sha256";
 /// How far the time of signing may be from the gateway's clock, as on S3.
@@ -23,8 +22,8 @@ pub(crate) const MAX_LIFETIME_SECONDS: u32 = 604_800;
 
 /// A signature that is well-formed, and not verified yet.
 pub(crate) struct Claim<'r> {
-    pub(crate) credential: CredentialV4<'r>,
-    date: AmzDate,
+    pub(crate) credential: Credential<'r>,
+    date: SigningDate,
     signed_headers: Vec<&'r str>,
     signature: &'r str,
     /// How long a presigned URL is valid. `None`: the signature is in a header.
@@ -35,19 +34,21 @@ impl<'r> Claim<'r> {
     /// Reads the `Authorization` header.
     pub(crate) fn in_header(parts: &'r Parts) -> S3Result<Self> {
         let header = single_value(&parts.headers, AUTHORIZATION.as_str());
-        let given = AuthorizationV4::parse(header.ok_or(S3ErrorCode::AccessDenied)?);
-        let given = given.map_err(|error| match error {
-            ParseAuthorizationError::InvalidSignature => mismatch(),
-            _ => s3_error!(
+        let given = Authorization::in_header(header.ok_or(S3ErrorCode::AccessDenied)?);
+        let given = given.ok_or_else(|| {
+            s3_error!(
                 AuthorizationHeaderMalformed,
                 "The authorization header that you provided is not valid."
-            ),
+            )
         })?;
+        if !is_hex_digest(given.signature) {
+            return Err(mismatch());
+        }
         check_algorithm(given.algorithm)?;
         Ok(Self {
             credential: given.credential,
             date: signing_date::in_headers(&parts.headers)?,
-            signed_headers: given.signed_headers.to_vec(),
+            signed_headers: given.signed_headers.split(';').collect(),
             signature: given.signature,
             lifetime: None,
         })
@@ -65,32 +66,33 @@ impl<'r> Claim<'r> {
             }
             _ => {}
         }
-        let given = PresignedUrlV4::parse(query.pairs(), MAX_LIFETIME_SECONDS).map_err(|_| {
-            s3_error!(
-                AuthorizationQueryParametersError,
-                "The authorization query parameters that you provided are not valid."
-            )
-        })?;
+        let date = query.single("X-Amz-Date").and_then(SigningDate::parse);
+        let seconds = query.single("X-Amz-Expires").map(str::parse::<u32>);
+        let (Some(given), Some(date), Some(Ok(seconds))) =
+            (Authorization::in_query(query), date, seconds)
+        else {
+            return Err(S3ErrorCode::AuthorizationQueryParametersError.into());
+        };
         check_algorithm(given.algorithm)?;
         Ok(Self {
             credential: given.credential,
-            date: given.amz_date,
-            signed_headers: given.signed_headers.to_vec(),
+            date,
+            signed_headers: given.signed_headers.split(';').collect(),
             signature: given.signature,
-            lifetime: Some(given.expires.unsigned_abs()),
+            lifetime: Some(Duration::from_secs(seconds.into())),
         })
     }
 
     /// Checks what needs no secret: the service, the time, and that the signature covers every header with a meaning.
     /// Whoever holds a presigned URL or forwards a request can change the others. Returns the age of the signature.
     pub(crate) fn check(&self, parts: &Parts, service: &str) -> S3Result<Duration> {
-        if self.credential.aws_service != service {
+        if self.credential.service != service {
             return Err(s3_error!(
                 NotImplemented,
                 "The credential's scope must name the service '{service}'."
             ));
         }
-        if self.credential.date != self.date.fmt_date().as_str() {
+        if self.credential.day != self.date.day() {
             return Err(s3_error!(
                 SignatureDoesNotMatch,
                 "credential scope date does not match x-amz-date"
@@ -113,35 +115,39 @@ impl<'r> Claim<'r> {
         age(&self.date, self.lifetime)
     }
 
-    /// Verifies the signature. `payload` is what a signature in a header says about the body.
+    /// Verifies the signature. `payload` is what it says about the body.
     pub(crate) fn verify(
         &self,
         parts: &Parts,
         query: &Query,
-        payload: Payload<'_>,
+        payload: &str,
         secret: &str,
     ) -> S3Result<()> {
         let headers = self.header_values(parts).ok_or_else(mismatch)?;
-        let (method, sent, query) = (parts.method.as_str(), parts.uri.path(), query.pairs());
-        let CredentialV4 {
-            aws_region,
-            aws_service,
-            ..
-        } = self.credential;
-        let fits = |request: String| {
-            let text =
-                s3s_sigv4::create_string_to_sign(&request, &self.date, aws_region, aws_service);
-            let expected =
-                s3s_sigv4::calculate_signature(&text, secret, &self.date, aws_region, aws_service);
-            compare(&expected, self.signature)
+        let (method, sent) = (parts.method.as_str(), parts.uri.path());
+        let query = query
+            .pairs()
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
+        let query: Vec<_> = query
+            .filter(|(name, _)| self.lifetime.is_none() || *name != QUERY_SIGNATURE)
+            .collect();
+        let key = self.credential.signing_key(secret);
+        let fits = |path: &str| {
+            let request = sigv4::Request {
+                method,
+                path,
+                query: &query,
+                headers: &headers,
+                payload,
+            };
+            compare(
+                &key.sign_request(self.date.as_str(), &request),
+                self.signature,
+            )
         };
         let path = percent_decode(sent);
-        let canonical = fits(match self.lifetime {
-            None => s3s_sigv4::create_canonical_request(method, &path, query, &headers, payload),
-            Some(_) => {
-                s3s_sigv4::create_presigned_canonical_request(method, &path, query, &headers)
-            }
-        });
+        let canonical = fits(&Cow::from(utf8_percent_encode(&path, ENCODED_IN_PATHS)));
         // Some clients leave characters such as `=` unescaped, and sign the path as they send it.
         let is_escaped = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~/%".contains(&byte);
         // A path that is no UTF-8 has no canonical form. It is refused later, by name.
@@ -149,29 +155,14 @@ impl<'r> Claim<'r> {
         if canonical.is_ok() || is_text && sent.bytes().all(is_escaped) {
             return canonical;
         }
-        fits(match self.lifetime {
-            None => s3s_sigv4::create_canonical_request_with_raw_uri_path(
-                method, sent, query, &headers, payload,
-            ),
-            Some(_) => s3s_sigv4::create_presigned_canonical_request_with_raw_uri_path(
-                method, sent, query, &headers,
-            ),
-        })
+        fits(sent)
     }
 
     /// Begins the chain of chunk signatures with this one.
     pub(super) fn chain(&self, secret: &str) -> SignatureChain {
-        let CredentialV4 {
-            date: day,
-            aws_region,
-            aws_service,
-            ..
-        } = self.credential;
-        let key = s3s_sigv4::derive_signing_key(secret, &self.date, aws_region, aws_service);
-        let time = self.date.fmt_iso8601();
         SignatureChain {
-            key: Zeroizing::new(key),
-            scope: format!("{time}\n{day}/{aws_region}/{aws_service}/aws4_request"),
+            key: self.credential.signing_key(secret),
+            time: self.date.as_str().to_owned(),
             last: self.signature.to_owned(),
         }
     }
@@ -193,11 +184,11 @@ impl<'r> Claim<'r> {
 }
 
 /// How long ago something was signed. Without a `lifetime` it must have been signed just now.
-pub(crate) fn age(signed: &AmzDate, lifetime: Option<Duration>) -> S3Result<Duration> {
+pub(crate) fn age(signed: &SigningDate, lifetime: Option<Duration>) -> S3Result<Duration> {
     let signed = signed
-        .to_time()
+        .time()
         .ok_or_else(|| s3_error!(InvalidRequest, "invalid amz date"))?;
-    match (SystemTime::from(signed).elapsed(), lifetime) {
+    match (signed.elapsed(), lifetime) {
         (Err(ahead), _) if ahead.duration() <= MAX_SKEW => Ok(Duration::ZERO),
         (Ok(age), None) if age <= MAX_SKEW => Ok(age),
         (Ok(age), Some(lifetime)) if age <= lifetime => Ok(age),
@@ -235,6 +226,7 @@ fn check_algorithm(name: &str) -> S3Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::SystemTime;
 
     /// A signature counts from a quarter of an hour before its time, and for its lifetime or a quarter of an hour after it.
     /// Method: times a minute on each side of these limits.

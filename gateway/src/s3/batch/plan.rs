@@ -11,6 +11,7 @@ use crate::s3::gate::{
 };
 use crate::s3::members::{MemberError, MemberPlace, table_key, unless_refused};
 use crate::s3::protocol::error::{ToS3, custom_error, is_bucket_changed, range_not_satisfiable};
+use crate::s3::protocol::error_message::message;
 use client::{GetError, LocatedRange};
 use futures::future::join_all;
 use http::StatusCode;
@@ -389,7 +390,7 @@ fn failure(item: &Item, error: &S3Error, status: StatusCode) -> S3Error {
         S3ErrorCode::NoSuchVersion => "The specified version does not exist.",
         S3ErrorCode::InvalidRange => "The requested range is not satisfiable.",
         S3ErrorCode::PreconditionFailed => "The object has another ETag.",
-        _ => error.message().unwrap_or("The item cannot be read."),
+        _ => message(error),
     };
     let (line, key) = (item.line, item.key.as_str());
     let text = match &item.wanted {

@@ -14,10 +14,11 @@ use crate::s3::protocol::ownership::{self, ObjectOwnership};
 use crate::s3::protocol::response::{Response, WithHeaders, ok};
 use crate::s3::protocol::tags::{self, MAX_BUCKET_TAGS};
 use crate::s3::sharing::{ACL_HEADERS, public_lists_not_allowed, store_bucket_list};
+use crate::xml::documents::CreateBucketConfiguration;
 use client::BucketError;
 use http::header::LOCATION;
 use messages::metadata::{BucketSetting, Tags};
-use s3s::dto::{CreateBucketConfiguration, Tagging};
+use s3s::dto::Tagging;
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::acl::Acl;
 
@@ -90,10 +91,7 @@ impl NewBucket {
             ));
         }
         let here = gate.region();
-        let location = configuration
-            .location_constraint
-            .as_ref()
-            .map(|location| location.as_str());
+        let location = configuration.location_constraint.as_deref();
         if let Some(location) =
             location.filter(|asked| !is_here(here, gate.configured_region().is_some(), asked))
         {

@@ -2,18 +2,18 @@
 //! message says what is off, and what to use instead.
 
 use crate::s3::protocol::document::Document;
+use crate::xml::documents::AbacStatus;
 use s3s::dto::{
-    AbacStatus, AccelerateConfiguration, BucketLoggingStatus, ReplicationConfiguration,
+    AccelerateConfiguration, BucketLoggingStatus, ReplicationConfiguration,
     RequestPaymentConfiguration, WebsiteConfiguration,
 };
 use s3s::{S3Error, S3ErrorCode, S3Result};
 
 /// Accepts `Disabled`.
 pub(crate) fn check_abac(document: &Document) -> S3Result<()> {
-    let asked: AbacStatus = document.parse()?;
-    let status = asked.status.as_ref().map(|status| status.as_str());
+    let AbacStatus(status) = document.parse()?;
     accept(
-        only(status, "Disabled", "Enabled")?,
+        only(Some(&status), "Disabled", "Enabled")?,
         "Access by the tags of a bucket is off. Name the bucket itself in policies.",
     )
 }

@@ -24,17 +24,17 @@ use crate::s3::call::{Call, MAX_ATTEMPTS, take_turn};
 use crate::s3::gate::{Access, Change, Need, Object, SeenBucket};
 use crate::s3::object::new_object::{NewObject, RequestedObject, precheck};
 use crate::s3::protocol::acl::RequestedAcl;
-use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::checksum_fields::write_object_checksums;
 use crate::s3::protocol::condition::{commit_error, creation_condition};
 use crate::s3::protocol::encryption::{Method, is_named};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
-use crate::s3::protocol::response::{Response, WithHeaders, xml};
+use crate::s3::protocol::response::{Response, WithHeaders, xml_with};
 use crate::s3::protocol::storage_class;
 use crate::s3::protocol::version_headers::version_text;
 use client::{ObjectHead, PutError, StoredObject};
 use messages::metadata::{LookupRange, Tags, Versioning, WriteCondition};
-use s3s::dto::{ChecksumType, CopyObjectResult, ETag};
+use s3s::dto::{ETag, TimestampFormat};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::sync::Arc;
 use types::Attributes;
@@ -108,7 +108,7 @@ pub(crate) async fn copy(call: &Call) -> S3Result<Response> {
     target.object.encryption.announce(call);
     let (copied, head) = target.make(call, &source, None, check_copy_length).await?;
     let version = copied.stored.name_in(target.object.permit.bucket());
-    let response = xml(&copy_result(copied))?.with_version(version);
+    let response = copy_result(copied)?.with_version(version);
     Ok(response.with("x-amz-copy-source-version-id", head.name.map(version_text)))
 }
 
@@ -405,17 +405,15 @@ impl CopyTarget {
     }
 }
 
-fn copy_result(copied: CopiedObject) -> CopyObjectResult {
-    let attributes = copied.attributes;
-    let kind = attributes.checksums.first().map(|sum| sum.kind);
-    let mut result = CopyObjectResult {
-        e_tag: Some(ETag::Strong(attributes.etag)),
-        last_modified: Some(timestamp(copied.stored.modified)),
-        checksum_type: kind.map(|kind| ChecksumType::from_static(checksum::kind_name(kind))),
-        ..Default::default()
-    };
-    fill_checksums(&mut result, &attributes.checksums, copied.parts);
-    result
+fn copy_result(copied: CopiedObject) -> S3Result<Response> {
+    let modified = timestamp(copied.stored.modified);
+    xml_with(|xml| {
+        xml.element("CopyObjectResult", |xml| {
+            write_object_checksums(xml, &copied.attributes.checksums, copied.parts)?;
+            xml.content("ETag", &ETag::Strong(copied.attributes.etag))?;
+            xml.timestamp("LastModified", &modified, TimestampFormat::DateTime)
+        })
+    })
 }
 
 #[cfg(test)]

@@ -15,16 +15,16 @@ use crate::error_details::invalid_argument;
 use crate::s3::call::{Call, MAX_ATTEMPTS, take_turn};
 use crate::s3::gate::{Access, Change, OpenUpload, Permit};
 use crate::s3::object::new_encryption::NewEncryption;
-use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::checksum_fields::write_part_checksums;
 use crate::s3::protocol::error::{self, ToS3};
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::part_number::requested_part;
-use crate::s3::protocol::response::{Response, WithHeaders, xml};
+use crate::s3::protocol::response::{Response, WithHeaders, xml_with};
 use crate::s3::protocol::version_headers::version_text;
 use client::{ObjectHead, PutError};
 use messages::metadata::{LookupRange, Upload, WallTime};
 use s3s::crypto::{Checksum as _, Sha256};
-use s3s::dto::{CopyPartResult, ETag};
+use s3s::dto::{ETag, TimestampFormat};
 use s3s::{S3ErrorCode, S3Result};
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::encryption::ObjectEncryption;
@@ -79,7 +79,7 @@ pub(crate) async fn copy(call: &Call) -> S3Result<Response> {
             .copy_from(call, &source, &head, first, length)
             .await?
         {
-            let response = xml(&copy_part_output(part))?;
+            let response = copy_part_output(part)?;
             return Ok(response.with("x-amz-copy-source-version-id", head.name.map(version_text)));
         }
     }
@@ -238,14 +238,15 @@ fn etag(head: &ObjectHead, first: ByteOffset, length: ByteCount) -> String {
     hex::encode(&hash.finalize()[..16])
 }
 
-fn copy_part_output(part: CopiedPart) -> CopyPartResult {
-    let mut result = CopyPartResult {
-        e_tag: Some(ETag::Strong(part.etag)),
-        last_modified: Some(timestamp(part.modified)),
-        ..Default::default()
-    };
-    fill_checksums(&mut result, &part.checksums, 0);
-    result
+fn copy_part_output(part: CopiedPart) -> S3Result<Response> {
+    let modified = timestamp(part.modified);
+    xml_with(|xml| {
+        xml.element("CopyPartResult", |xml| {
+            write_part_checksums(xml, &part.checksums)?;
+            xml.content("ETag", &ETag::Strong(part.etag))?;
+            xml.timestamp("LastModified", &modified, TimestampFormat::DateTime)
+        })
+    })
 }
 
 #[cfg(test)]

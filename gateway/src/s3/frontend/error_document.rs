@@ -8,12 +8,13 @@
 //! argument that it is about.
 
 use crate::error_details::ErrorDetail;
+use crate::s3::protocol::error_message::message;
 use crate::s3::protocol::request::{Request, joined_header};
 use crate::s3::protocol::response::{HOST_ID, Response, XML, empty, typed};
 use crate::s3::protocol::virtual_host::{MAX_KEY_BYTES, Target};
 use crate::xml;
 use http::{HeaderName, HeaderValue, Method, StatusCode, header};
-use s3s::{S3Error, S3ErrorCode};
+use s3s::S3Error;
 
 /// The response with the document of an error. Its control characters are still [masked](crate::xml).
 pub(super) fn error_response(request: &Request, error: &S3Error) -> Response {
@@ -33,7 +34,7 @@ pub(super) fn error_response(request: &Request, error: &S3Error) -> Response {
 
 fn document(request: &Request, error: &S3Error) -> String {
     let mut all = vec![("Code", error.code().as_str().to_owned())];
-    all.extend(message(error).map(|message| ("Message", message.to_owned())));
+    all.push(("Message", message(error).to_owned()));
     match ErrorDetail::of(error) {
         Some(ErrorDetail::Element(name, text)) => all.push((name, text.clone())),
         Some(ErrorDetail::Argument(name)) => {
@@ -64,23 +65,6 @@ fn document(request: &Request, error: &S3Error) -> String {
         .map(|(name, text)| xml::element(name, text))
         .collect();
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?><Error>{all}</Error>")
-}
-
-/// For some codes s3s has the description from the documentation as message. Clients and people look for that of S3.
-fn message(error: &S3Error) -> Option<&str> {
-    let message = error.message()?;
-    let is_description = ["This happens when ", "Indicates that "]
-        .iter()
-        .any(|begin| message.starts_with(begin));
-    Some(match error.code() {
-        _ if !is_description => message,
-        S3ErrorCode::MalformedXML => {
-            "The XML you provided was not well-formed or did not validate against our published schema"
-        }
-        S3ErrorCode::MissingRequestBodyError => "Request Body is empty",
-        S3ErrorCode::NoSuchVersion => "The specified version does not exist.",
-        _ => message,
-    })
 }
 
 /// The elements that S3 adds for the code of an error.

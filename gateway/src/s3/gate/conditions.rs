@@ -4,7 +4,7 @@
 use super::access::{Change, Scope};
 use crate::auth::caller::account_id;
 use crate::auth::global_keys::GlobalKeys;
-use crate::auth::signature::version_4::{ALGORITHM, CONTENT_SHA256};
+use crate::auth::signature::version_4::CONTENT_SHA256;
 use crate::auth::signature::{Signature, SignaturePlace, single_value};
 use crate::s3::protocol::headers::{document_date, exact_timestamp, exact_wall_time};
 use crate::s3::protocol::lock::{hold_name, mode_name};
@@ -12,6 +12,7 @@ use crate::s3::protocol::request::joined_header;
 use crate::s3::protocol::version_headers::version_text;
 use messages::metadata::Tags;
 use policy::Context;
+use sigv4::ALGORITHM;
 use std::time::SystemTime;
 use types::encryption::key_name;
 

@@ -12,29 +12,28 @@
 
 use super::part_selection::{CompletionClaims, are_all_parts, select_parts};
 use crate::auth::action::PUT_OBJECT;
+use crate::checksum::DeclaredChecksum;
 use crate::checksum::multipart::DEFAULT_CHOICE;
-use crate::checksum::{DeclaredChecksum, kind_name};
 use crate::error_details::invalid_argument;
 use crate::events::object_events::{ObjectChange, ObjectEvents, ObjectState};
 use crate::s3::call::{Call, MAX_ATTEMPTS, Payload, take_turn};
 use crate::s3::gate::{Access, Change, OpenUpload, Permit};
 use crate::s3::object::new_object::{CONDITION_HEADERS, permit_condition};
-use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::checksum_fields::write_object_checksums;
 use crate::s3::protocol::condition::creation_condition;
 use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
 use crate::s3::protocol::declarations::{Original, declared_sha256};
-use crate::s3::protocol::document::Document;
+use crate::s3::protocol::document::{Document, NAMESPACE};
 use crate::s3::protocol::encryption::insert_headers;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::part_number::MAX_PART_NUMBER;
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::{self, Response, WithHeaders};
 use crate::xml;
+use crate::xml::documents::{CompletedPart, CompletedParts};
 use client::PutError;
 use messages::metadata::ObjectVersion;
-use s3s::dto::{
-    ChecksumType, CompleteMultipartUploadOutput, CompletedMultipartUpload, CompletedPart, ETag,
-};
+use s3s::dto::ETag;
 use s3s::{S3ErrorCode, S3Result};
 use types::Attributes;
 use types::size::ByteCount;
@@ -157,17 +156,17 @@ impl CompletedObject {
             version,
         };
         events.report(ObjectChange::Created(EVENT, state)).await?;
-        let kind = attributes.checksums.first().map(|sum| kind_name(sum.kind));
-        let mut output = CompleteMultipartUploadOutput {
-            bucket: Some(permit.bucket().name.to_string()),
-            key: Some(xml::mask_control_characters(permit.key().clone().into())),
-            location: Some(request.url(request.parts.uri.path())),
-            e_tag: Some(ETag::Strong(attributes.etag)),
-            checksum_type: kind.map(ChecksumType::from_static),
-            ..Default::default()
-        };
-        fill_checksums(&mut output, &attributes.checksums, self.parts);
-        let mut response = response::xml(&output)?.with_version(version);
+        let key = xml::mask_control_characters(permit.key().clone().into());
+        let response = response::xml_with(|xml| {
+            xml.element_with_ns("CompleteMultipartUploadResult", NAMESPACE, |xml| {
+                xml.content("Bucket", permit.bucket().name.as_str())?;
+                write_object_checksums(xml, &attributes.checksums, self.parts)?;
+                xml.content("ETag", &ETag::Strong(attributes.etag))?;
+                xml.content("Key", &key)?;
+                xml.content("Location", &request.url(request.parts.uri.path()))
+            })
+        });
+        let mut response = response?.with_version(version);
         insert_headers(
             attributes.encryption.as_ref(),
             customer,
@@ -200,8 +199,7 @@ fn parse_parts(document: &Document) -> S3Result<Vec<CompletedPart>> {
     if document.bytes.is_empty() {
         return Err(S3ErrorCode::MalformedXML.into());
     }
-    let parsed: CompletedMultipartUpload = document.parse()?;
-    let parts = parsed.parts.unwrap_or_default();
+    let CompletedParts(parts) = document.parse()?;
     let is_complete = parts
         .iter()
         .all(|part| part.part_number.is_some() && part.e_tag.is_some());

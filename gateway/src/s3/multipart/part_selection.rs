@@ -5,11 +5,10 @@
 
 use crate::checksum::multipart::{self, ChecksumChoice};
 use crate::checksum::{self, kind_name};
-use crate::s3::protocol::checksum_fields;
 use crate::s3::protocol::request::single_header;
+use crate::xml::documents::CompletedPart;
 use http::{HeaderMap, HeaderValue};
 use messages::metadata::{SelectedPart, UploadedPart};
-use s3s::dto::CompletedPart;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use seal::md5::Md5;
 use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
@@ -109,13 +108,13 @@ fn find<'a>(named: &CompletedPart, stored: &'a [UploadedPart]) -> S3Result<&'a U
 
 /// Whether the part has every checksum that the client names.
 fn checksums_match(named: &CompletedPart, part: &UploadedPart) -> bool {
-    let has_checksum = |(algorithm, text)| {
+    let has_checksum = |&(algorithm, ref text): &(_, String)| {
         let value = checksum::parse(algorithm, text);
         let mut sums = part.checksums.iter();
         let sum = sums.find(|sum| sum.algorithm == algorithm);
         sum.is_some_and(|sum| value.as_ref() == Some(&sum.value))
     };
-    checksum_fields::declared_checksums(named).all(has_checksum)
+    named.checksums.iter().all(has_checksum)
 }
 
 /// The ETag of the object: the MD5 of the parts' MD5s, and their number.
@@ -246,6 +245,7 @@ impl ChecksumClaim {
 mod tests {
     use super::*;
     use crate::checksum::multipart::DEFAULT_CHOICE;
+    use ChecksumAlgorithm::{Crc32, Crc64Nvme, Sha512};
     use messages::metadata::WallTime;
     use s3s::dto::ETag;
 
@@ -348,23 +348,23 @@ mod tests {
             invalid
         );
         assert_eq!(
-            with(|part| part.checksum_crc64nvme = Some("AAAAAAAAAAA=".into())),
+            with(|part| part.checksums.push((Crc64Nvme, "AAAAAAAAAAA=".into()))),
             good
         );
         assert_eq!(
-            with(|part| part.checksum_crc64nvme = Some("AAAAAAAAAAE=".into())),
+            with(|part| part.checksums.push((Crc64Nvme, "AAAAAAAAAAE=".into()))),
             invalid
         );
         assert_eq!(
-            with(|part| part.checksum_crc64nvme = Some("bad".into())),
+            with(|part| part.checksums.push((Crc64Nvme, "bad".into()))),
             invalid
         );
         assert_eq!(
-            with(|part| part.checksum_crc32 = Some("AAAAAA==".into())),
+            with(|part| part.checksums.push((Crc32, "AAAAAA==".into()))),
             invalid
         );
         assert_eq!(
-            with(|part| part.checksum_sha512 = Some("AAAA".into())),
+            with(|part| part.checksums.push((Sha512, "AAAA".into()))),
             invalid
         );
     }

@@ -12,8 +12,9 @@ use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Change};
 use crate::s3::object::body::{DeclaredBody, ReceivedBody};
 use crate::s3::object::new_encryption::NewEncryption;
-use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::checksum_fields::write_part_checksums;
 use crate::s3::protocol::declarations::SOURCE_STAMP;
+use crate::s3::protocol::document::{NAMESPACE, XmlWriter};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::page_limit;
@@ -22,7 +23,8 @@ use crate::s3::protocol::response::{self, Response, WithHeaders, ok};
 use crate::xml;
 use http::header::ETAG;
 use messages::metadata::UploadedPart;
-use s3s::dto::{ETag, ListPartsOutput, Part as ShownPart, StorageClass};
+use s3s::dto::{ETag, ListPartsOutput, Part as ShownPart};
+use s3s::xml::{SerResult, SerializeContent};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::attributes::ChecksumAlgorithm;
 
@@ -101,38 +103,43 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     let (initiator, owner) = initiator_and_owner(&permit, &upload).await?;
     let (checksum_algorithm, checksum_type) = checksum_names(upload.checksum);
     let last = page.parts.last().map_or(after, |part| part.number);
-    let listed = response::xml(&ListPartsOutput {
-        bucket: Some(permit.bucket().name.to_string()),
-        key: Some(xml::mask_control_characters(upload.key.into())),
-        upload_id: Some(upload.id.to_string()),
-        initiator: Some(initiator),
-        owner: Some(owner),
-        storage_class: Some(StorageClass::from_static(
-            upload.attributes.storage_class.name(),
-        )),
-        checksum_algorithm,
-        checksum_type,
-        max_parts: Some(limit),
-        part_number_marker: i32::try_from(after).ok(),
-        next_part_number_marker: i32::try_from(last).ok(),
-        is_truncated: Some(page.truncated),
-        parts: Some(page.parts.into_iter().map(part_output).collect()),
-        ..Default::default()
+    let listed = response::xml_with(|xml| {
+        xml.element_with_ns("ListPartsResult", NAMESPACE, |xml| {
+            let before_parts = ListPartsOutput {
+                bucket: Some(permit.bucket().name.to_string()),
+                key: Some(xml::mask_control_characters(upload.key.into())),
+                initiator: Some(initiator),
+                owner: Some(owner),
+                checksum_algorithm,
+                checksum_type,
+                max_parts: Some(limit),
+                part_number_marker: i32::try_from(after).ok(),
+                next_part_number_marker: i32::try_from(last).ok(),
+                is_truncated: Some(page.truncated),
+                ..Default::default()
+            };
+            before_parts.serialize_content(xml)?;
+            for part in page.parts {
+                xml.element("Part", |xml| write_part(xml, part))?;
+            }
+            xml.content("StorageClass", upload.attributes.storage_class.name())?;
+            xml.content("UploadId", &upload.id.to_string())
+        })
     })?;
     // By this an interrupted import tells its own upload from those of other programs.
     Ok(listed.with(SOURCE_STAMP, upload.attributes.source_stamp))
 }
 
-fn part_output(part: UploadedPart) -> ShownPart {
-    let mut shown = ShownPart {
+fn write_part(xml: &mut XmlWriter<'_>, part: UploadedPart) -> SerResult {
+    let shown = ShownPart {
         part_number: i32::try_from(part.number).ok(),
         size: i64::try_from(part.length.get()).ok(),
         last_modified: Some(timestamp(part.modified)),
         e_tag: Some(ETag::Strong(part.etag)),
         ..Default::default()
     };
-    fill_checksums(&mut shown, &part.checksums, 0);
-    shown
+    write_part_checksums(xml, &part.checksums)?;
+    shown.serialize_content(xml)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Change, Object, Permit, SeenBucket};
 use crate::s3::protocol::condition::write_condition;
 use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::error_message::message;
 use crate::s3::protocol::headers::exact_wall_time;
 use crate::s3::protocol::request::object_key;
 use crate::s3::protocol::response::{self, Response, WithHeaders, no_content};
@@ -103,7 +104,7 @@ fn objects_response(
             }),
             Err(error) => errors.push(s3s::dto::Error {
                 code: Some(error.code().as_str().to_owned()),
-                message: error.message().map(str::to_owned),
+                message: Some(message(&error).to_owned()),
                 key,
                 version_id,
             }),

@@ -3,24 +3,22 @@
 use crate::auth::action::{
     GET_OBJECT, GET_OBJECT_ATTRIBUTES, GET_OBJECT_VERSION, GET_OBJECT_VERSION_ATTRIBUTES, versioned,
 };
-use crate::checksum;
 use crate::error_details::invalid_argument;
 use crate::s3::call::{Call, MAX_ATTEMPTS};
 use crate::s3::gate::{Access, Change, Need};
-use crate::s3::protocol::checksum_fields::fill_checksums;
+use crate::s3::protocol::checksum_fields::{write_object_checksums, write_part_checksums};
 use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
+use crate::s3::protocol::document::{NAMESPACE, XmlWriter};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::page_limit;
 use crate::s3::protocol::part_number::parse_part_marker;
-use crate::s3::protocol::response::{Response, WithHeaders, xml};
+use crate::s3::protocol::response::{Response, WithHeaders, xml_with};
 use client::{GetError, ObjectHead};
 use http::header::LAST_MODIFIED;
 use messages::metadata::{LookupRange, PartPage};
-use s3s::dto::{
-    Checksum as ShownChecksum, ChecksumType, ETag, GetObjectAttributesOutput,
-    GetObjectAttributesParts, ObjectAttributes, ObjectPart, StorageClass,
-};
+use s3s::dto::ObjectAttributes;
+use s3s::xml::SerResult;
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
 /// The attributes that a request asks for.
@@ -68,19 +66,18 @@ pub(crate) async fn get(call: &Call) -> S3Result<Response> {
                 .parts(&head, page.after, page.limit.unsigned_abs())
                 .await
             {
-                Ok(listed) => Some(parts_output(listed, &head, page)),
+                Ok(listed) => Some((listed, page)),
                 // Only the number of parts is known of an older version.
-                Err(GetError::NoSuchUpload) if permit.version().is_some() => {
-                    Some(GetObjectAttributesParts {
-                        total_parts_count: i32::try_from(head.parts).ok(),
-                        ..Default::default()
-                    })
-                }
+                Err(GetError::NoSuchUpload) if permit.version().is_some() => None,
                 Err(GetError::NoSuchUpload) => continue,
                 Err(error) => return Err(error.to_s3()),
             },
         };
-        let response = xml(&requested.output(&head, parts))?;
+        let response = xml_with(|xml| {
+            xml.element_with_ns("GetObjectAttributesResponse", NAMESPACE, |xml| {
+                requested.write(xml, &head, parts)
+            })
+        })?;
         return Ok(response
             .with_date(LAST_MODIFIED, Some(&timestamp(head.modified)))
             .with_version(head.name));
@@ -88,33 +85,28 @@ pub(crate) async fn get(call: &Call) -> S3Result<Response> {
     Err(S3ErrorCode::OperationAborted.into())
 }
 
-fn parts_output(listed: PartPage, head: &ObjectHead, page: PartsRange) -> GetObjectAttributesParts {
+fn write_parts(
+    xml: &mut XmlWriter<'_>,
+    listed: &PartPage,
+    head: &ObjectHead,
+    page: PartsRange,
+) -> SerResult {
     let last = listed.parts.last().map_or(page.after, |part| part.number);
+    xml.content("IsTruncated", &listed.truncated)?;
+    xml.content("MaxParts", &page.limit)?;
+    xml.content("NextPartNumberMarker", &i64::from(last))?;
+    xml.content("PartNumberMarker", &i64::from(page.after))?;
     // A part can have more checksums than the object. Only those are shown that the object has, too.
     let checksums = &head.attributes.checksums;
     let object_has = |algorithm| checksums.iter().any(|sum| sum.algorithm == algorithm);
-    let parts = listed.parts.iter().map(|part| {
-        let mut shown = ObjectPart {
-            part_number: i32::try_from(part.number).ok(),
-            size: i64::try_from(part.length.get()).ok(),
-            ..Default::default()
-        };
-        let checksums = part.checksums.iter();
-        fill_checksums(
-            &mut shown,
-            checksums.filter(|sum| object_has(sum.algorithm)),
-            0,
-        );
-        shown
-    });
-    GetObjectAttributesParts {
-        is_truncated: Some(listed.truncated),
-        max_parts: Some(page.limit),
-        part_number_marker: i32::try_from(page.after).ok(),
-        next_part_number_marker: i32::try_from(last).ok(),
-        parts: Some(parts.collect()),
-        total_parts_count: i32::try_from(head.parts).ok(),
-    }
+    listed.parts.iter().try_for_each(|part| {
+        xml.element("Part", |xml| {
+            let checksums = part.checksums.iter();
+            write_part_checksums(xml, checksums.filter(|sum| object_has(sum.algorithm)))?;
+            xml.content("PartNumber", &i64::from(part.number))?;
+            xml.content("Size", &part.length.get().to_string())
+        })
+    })
 }
 
 impl RequestedAttributes {
@@ -146,33 +138,37 @@ impl RequestedAttributes {
         Ok(requested)
     }
 
-    fn output(
+    fn write(
         self,
+        xml: &mut XmlWriter<'_>,
         head: &ObjectHead,
-        object_parts: Option<GetObjectAttributesParts>,
-    ) -> GetObjectAttributesOutput {
+        parts: Option<(PartPage, PartsRange)>,
+    ) -> SerResult {
         let sums = &head.attributes.checksums;
-        let checksum = sums.first().filter(|_| self.checksum).map(|first| {
-            let mut shown = ShownChecksum {
-                checksum_type: Some(ChecksumType::from_static(checksum::kind_name(first.kind))),
-                ..Default::default()
-            };
-            fill_checksums(&mut shown, sums, head.parts);
-            shown
-        });
-        let class = || StorageClass::from_static(head.attributes.storage_class.name());
-        GetObjectAttributesOutput {
-            checksum,
-            object_size: self
-                .size
-                .then(|| i64::try_from(head.length.get()).unwrap_or(i64::MAX)),
-            e_tag: self
-                .etag
-                .then(|| ETag::Strong(head.attributes.etag.clone())),
-            storage_class: self.storage_class.then(class),
-            object_parts,
-            ..Default::default()
+        if self.checksum && !sums.is_empty() {
+            xml.element("Checksum", |xml| {
+                write_object_checksums(xml, sums, head.parts)
+            })?;
         }
+        if self.etag {
+            // Without quotes, unlike in all other documents.
+            xml.content("ETag", &head.attributes.etag)?;
+        }
+        if self.parts && head.parts > 0 {
+            xml.element("ObjectParts", |xml| {
+                if let Some((listed, page)) = parts {
+                    write_parts(xml, &listed, head, page)?;
+                }
+                xml.content("PartsCount", &i64::from(head.parts))
+            })?;
+        }
+        if self.size {
+            xml.content("ObjectSize", &head.length.get().to_string())?;
+        }
+        if self.storage_class {
+            xml.content("StorageClass", head.attributes.storage_class.name())?;
+        }
+        Ok(())
     }
 }
 

@@ -1,77 +1,41 @@
-//! Checksums in documents. S3 has a field for each algorithm, in every structure with checksums.
+//! Checksums in documents. S3 has an element for each algorithm, and the types of s3s know only half of them.
 
+use super::document::XmlWriter;
 use crate::checksum;
-use s3s::dto::{
-    Checksum as ObjectChecksum, CompleteMultipartUploadOutput, CompletedPart, CopyObjectResult,
-    CopyPartResult, ObjectPart, Part,
-};
-use types::attributes::{Checksum, ChecksumAlgorithm};
+use s3s::xml::SerResult;
+use types::attributes::Checksum;
 
-/// A structure with a field for each algorithm.
-pub(crate) trait ChecksumFields {
-    /// The field for an algorithm.
-    fn field(&mut self, algorithm: ChecksumAlgorithm) -> &mut Option<String>;
-}
-
-macro_rules! has_fields {
-    ($($name:ty)*) => {$(
-        impl ChecksumFields for $name {
-            fn field(&mut self, algorithm: ChecksumAlgorithm) -> &mut Option<String> {
-                match algorithm {
-                    ChecksumAlgorithm::Crc32 => &mut self.checksum_crc32,
-                    ChecksumAlgorithm::Crc32c => &mut self.checksum_crc32c,
-                    ChecksumAlgorithm::Sha1 => &mut self.checksum_sha1,
-                    ChecksumAlgorithm::Sha256 => &mut self.checksum_sha256,
-                    ChecksumAlgorithm::Sha512 => &mut self.checksum_sha512,
-                    ChecksumAlgorithm::Md5 => &mut self.checksum_md5,
-                    ChecksumAlgorithm::XxHash64 => &mut self.checksum_xxhash64,
-                    ChecksumAlgorithm::XxHash3 => &mut self.checksum_xxhash3,
-                    ChecksumAlgorithm::XxHash128 => &mut self.checksum_xxhash128,
-                    _ => &mut self.checksum_crc64nvme,
-                }
-            }
-        }
-    )*};
-}
-
-has_fields!(CompleteMultipartUploadOutput CopyObjectResult CopyPartResult ObjectChecksum ObjectPart Part);
-
-/// The checksums that a client names for a part.
-pub(crate) fn declared_checksums(
-    part: &CompletedPart,
-) -> impl Iterator<Item = (ChecksumAlgorithm, &str)> {
-    let fields = [
-        (ChecksumAlgorithm::Crc32, &part.checksum_crc32),
-        (ChecksumAlgorithm::Crc32c, &part.checksum_crc32c),
-        (ChecksumAlgorithm::Crc64Nvme, &part.checksum_crc64nvme),
-        (ChecksumAlgorithm::Sha1, &part.checksum_sha1),
-        (ChecksumAlgorithm::Sha256, &part.checksum_sha256),
-        (ChecksumAlgorithm::Sha512, &part.checksum_sha512),
-        (ChecksumAlgorithm::Md5, &part.checksum_md5),
-        (ChecksumAlgorithm::XxHash64, &part.checksum_xxhash64),
-        (ChecksumAlgorithm::XxHash3, &part.checksum_xxhash3),
-        (ChecksumAlgorithm::XxHash128, &part.checksum_xxhash128),
-    ];
-    let fields = fields.into_iter();
-    fields.filter_map(|(algorithm, text)| Some((algorithm, text.as_deref()?)))
-}
-
-/// Fills in the checksums of an object with this number of parts (0: a part, or an object that was uploaded in one
-/// piece).
-pub(crate) fn fill_checksums<'a>(
-    fields: &mut impl ChecksumFields,
+/// Writes the checksums of a part.
+pub(crate) fn write_part_checksums<'a>(
+    xml: &mut XmlWriter<'_>,
     checksums: impl IntoIterator<Item = &'a Checksum>,
+) -> SerResult {
+    checksums.into_iter().try_for_each(|sum| write(xml, sum, 0))
+}
+
+/// Writes the checksums of an object with this number of parts (0: it was uploaded in one piece), and their type.
+pub(crate) fn write_object_checksums(
+    xml: &mut XmlWriter<'_>,
+    checksums: &[Checksum],
     parts: u32,
-) {
-    for checksum in checksums {
-        *fields.field(checksum.algorithm) = Some(checksum::encode(checksum, parts));
-    }
+) -> SerResult {
+    checksums
+        .iter()
+        .try_for_each(|sum| write(xml, sum, parts))?;
+    let kind = checksums.first().map(|sum| checksum::kind_name(sum.kind));
+    xml.flattened_list("ChecksumType", kind)
+}
+
+fn write(xml: &mut XmlWriter<'_>, sum: &Checksum, parts: u32) -> SerResult {
+    let name = format!("Checksum{}", checksum::name(sum.algorithm));
+    xml.content(&name, &checksum::encode(sum, parts))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::attributes::ChecksumKind;
+    use crate::s3::protocol::document::serialize_with;
+    use types::attributes::{ChecksumAlgorithm, ChecksumKind};
 
     /// Each algorithm has its own field.
     /// Method: fill in a different value for each algorithm, and compare the fields.
@@ -95,23 +59,13 @@ mod tests {
             ChecksumAlgorithm::XxHash128,
         ];
         let sums: Vec<Checksum> = (0..).zip(&algorithms).map(sum).collect();
-        let mut part = Part::default();
-        fill_checksums(&mut part, &sums, 0);
-        let shown = [
-            part.checksum_crc32,
-            part.checksum_crc32c,
-            part.checksum_crc64nvme,
-            part.checksum_sha1,
-            part.checksum_sha256,
-            part.checksum_sha512,
-            part.checksum_md5,
-            part.checksum_xxhash64,
-            part.checksum_xxhash3,
-            part.checksum_xxhash128,
-        ];
+        let shown = serialize_with(|xml| write_part_checksums(xml, &sums)).expect("text");
+        let names = "CRC32 CRC32C CRC64NVME SHA1 SHA256 SHA512 MD5 XXHASH64 XXHASH3 XXHASH128";
         let expected = [
             "AAAA", "AQEB", "AgIC", "AwMD", "BAQE", "BQUF", "BgYG", "BwcH", "CAgI", "CQkJ",
         ];
-        assert_eq!(shown.map(Option::unwrap), expected);
+        let element = |(name, text)| format!("<Checksum{name}>{text}</Checksum{name}>");
+        let expected: String = names.split(' ').zip(expected).map(element).collect();
+        assert!(shown.ends_with(expected.as_bytes()), "{shown:?}");
     }
 }

@@ -2,10 +2,8 @@
 
 use super::document::{Document, serialize_text};
 use super::encryption::{dual_layer_error, known_key};
-use s3s::dto::{
-    ServerSideEncryption, ServerSideEncryptionByDefault, ServerSideEncryptionConfiguration,
-    ServerSideEncryptionRule,
-};
+use crate::xml::documents::EncryptionRule;
+use s3s::dto::{ServerSideEncryption, ServerSideEncryptionByDefault};
 use s3s::xml::{Deserialize, Deserializer};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use types::encryption::NamedKeyUse;
@@ -30,27 +28,17 @@ pub(crate) fn parse_stored(text: &str) -> S3Result<DefaultEncryption> {
 /// It does not have exactly one rule, or asks for what is not implemented.
 pub(crate) fn check(document: &Document) -> S3Result<String> {
     let (rule, _) = read_rule(document.parse()?)?;
-    let checked = ServerSideEncryptionConfiguration { rules: vec![rule] };
-    serialize_text(&checked)
+    serialize_text(&rule)
 }
 
-fn parse(document: &[u8]) -> S3Result<ServerSideEncryptionConfiguration> {
-    let mut xml = Deserializer::new(document);
-    ServerSideEncryptionConfiguration::deserialize(&mut xml).map_err(S3Error::internal_error)
+fn parse(document: &[u8]) -> S3Result<EncryptionRule> {
+    EncryptionRule::deserialize(&mut Deserializer::new(document)).map_err(S3Error::internal_error)
 }
 
-/// The only rule of a document, with what it leaves out, and its meaning.
-fn read_rule(
-    document: ServerSideEncryptionConfiguration,
-) -> S3Result<(ServerSideEncryptionRule, DefaultEncryption)> {
-    let mut rules = document.rules.into_iter();
-    let (Some(mut rule), None) = (rules.next(), rules.next()) else {
-        return Err(S3ErrorCode::MalformedXML.into());
-    };
-    let blocked = rule.blocked_encryption_types.as_ref();
-    let blocked = blocked.and_then(|blocked| blocked.encryption_type.as_ref());
+/// The rule with what it leaves out, and its meaning.
+fn read_rule(mut rule: EncryptionRule) -> S3Result<(EncryptionRule, DefaultEncryption)> {
     let mut blocks_customer_keys = false;
-    for kind in blocked.into_iter().flatten() {
+    for kind in rule.blocked.iter().flatten() {
         match kind.as_str() {
             "SSE-C" => blocks_customer_keys = true,
             "NONE" => {}
@@ -59,7 +47,7 @@ fn read_rule(
     }
     let bucket_key = *rule.bucket_key_enabled.get_or_insert(false);
     let default = rule
-        .apply_server_side_encryption_by_default
+        .by_default
         .get_or_insert_with(|| ServerSideEncryptionByDefault {
             kms_master_key_id: None,
             sse_algorithm: ServerSideEncryption::from_static(ServerSideEncryption::AES256),
@@ -134,7 +122,7 @@ mod tests {
             let document = format!(
                 "<ServerSideEncryptionConfiguration>{rules}</ServerSideEncryptionConfiguration>"
             );
-            let read = parse(document.as_bytes()).and_then(read_rule);
+            let read = crate::xml::parse(document.as_bytes()).and_then(read_rule);
             let read = read.map(|(rule, default)| {
                 assert_eq!(rule.bucket_key_enabled, Some(false));
                 let named = default.named.map_or("plain".to_owned(), |used| used.key);
@@ -147,5 +135,18 @@ mod tests {
             let expected = expected.map(str::to_owned).map_err(str::to_owned);
             assert_eq!(read, expected, "{document}");
         }
+    }
+
+    /// The stored document keeps its form, so that releases read each other's.
+    #[test]
+    fn stored_documents_keep_their_form() {
+        let stored = "<?xml version=\"1.0\" encoding=\"UTF-8\"?><ServerSideEncryptionConfiguration><Rule>\
+            <ApplyServerSideEncryptionByDefault><KMSMasterKeyID>payroll</KMSMasterKeyID>\
+            <SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault>\
+            <BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes>\
+            <BucketKeyEnabled>true</BucketKeyEnabled></Rule></ServerSideEncryptionConfiguration>";
+        assert!(parse_stored(stored).expect("a rule").blocks_customer_keys);
+        let bytes = stored.into();
+        assert_eq!(check(&Document { bytes }).expect("a rule"), stored);
     }
 }

@@ -1,5 +1,6 @@
 //! Converts between the attributes of an object and HTTP headers.
 
+use super::encoded_words;
 use super::error::custom_error;
 use super::request::{Request, malformed};
 use super::{declarations, storage_class};
@@ -119,9 +120,7 @@ fn user_metadata(headers: &HeaderMap) -> S3Result<Vec<(String, String)>> {
             .iter()
             .map(|value| value.as_bytes().trim_ascii());
         let joined = String::from_utf8(values.collect::<Vec<_>>().join(&b','));
-        let value = joined
-            .ok()
-            .and_then(|text| Some(s3s_rfc2047::decode(&text).ok()?.into_owned()));
+        let value = joined.ok().and_then(|text| encoded_words::decode(&text));
         let value = value
             .ok_or_else(|| s3_error!(InvalidArgument, "The value of {header} is malformed."))?;
         user.push((name.to_owned(), value));
@@ -204,7 +203,7 @@ pub(crate) fn response_headers(
     }
     for (name, value) in &attributes.user {
         let name = HeaderName::try_from(format!("{METADATA_PREFIX}{name}"));
-        let value = s3s_rfc2047::encode(value).map_err(S3Error::internal_error)?;
+        let value = encoded_words::encode(value);
         let value = HeaderValue::try_from(&*value).map_err(S3Error::internal_error)?;
         headers.insert(name.map_err(S3Error::internal_error)?, value);
     }

@@ -1,6 +1,6 @@
 //! Responses of operations.
 
-use super::document::serialize;
+use super::document::{XmlWriter, serialize, serialize_with};
 use super::headers::http_date;
 use super::version_headers::insert_version;
 use base64::Engine;
@@ -9,7 +9,7 @@ use http::header::{CONTENT_TYPE, IntoHeaderName};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use messages::metadata::ObjectVersion;
 use s3s::dto::Timestamp;
-use s3s::xml::Serialize;
+use s3s::xml::{SerResult, Serialize};
 use s3s::{Body, S3Result};
 use std::sync::LazyLock;
 
@@ -88,6 +88,11 @@ pub(crate) fn typed(kind: &'static str, body: impl Into<Body>) -> Response {
 /// A response with `output` as its document.
 pub(crate) fn xml(output: &impl Serialize) -> S3Result<Response> {
     Ok(typed(XML, serialize(output)?))
+}
+
+/// Like [`xml`], for a document that has no type. `write` writes its root.
+pub(crate) fn xml_with(write: impl FnOnce(&mut XmlWriter<'_>) -> SerResult) -> S3Result<Response> {
+    Ok(typed(XML, serialize_with(write)?))
 }
 
 pub(crate) fn json(value: &serde_json::Value) -> Response {

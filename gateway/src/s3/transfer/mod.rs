@@ -38,6 +38,7 @@ use crate::s3::call::{Call, Payload};
 use crate::s3::dataset::{parse_number, to_json};
 use crate::s3::gate::{Access, Permit, Whole};
 use crate::s3::protocol::error::transfer_refused;
+use crate::s3::protocol::error_message::message;
 use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::response::{self, Response};
 use messages::metadata::{
@@ -58,7 +59,7 @@ fn refused(why: impl Into<String>) -> S3Error {
 }
 
 fn prefixed(what: impl std::fmt::Display, mut error: S3Error) -> S3Error {
-    let text = error.message().unwrap_or(error.code().as_str());
+    let text = message(&error);
     error.set_message(format!("{what}: {text}"));
     error
 }

@@ -1,6 +1,7 @@
 //! Lifecycle rules as a document has them, and the checks that make [`LifecycleRules`] out of them.
 
 use super::transitions::{self, TransitionDraft};
+use crate::xml::documents::set;
 use s3s::xml::{DeError, DeResult, Deserialize, Deserializer};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use std::collections::HashSet;
@@ -158,14 +159,6 @@ fn read_old_versions(xml: &mut Deserializer<'_>) -> DeResult<OldVersionDraft> {
         _ => Err(DeError::UnexpectedTagName),
     })?;
     Ok(old)
-}
-
-/// Sets what an element says. An element may be there once.
-pub(super) fn set<T>(field: &mut Option<T>, value: T) -> DeResult {
-    match field.replace(value) {
-        None => Ok(()),
-        Some(_) => Err(DeError::DuplicateField),
-    }
 }
 
 pub(super) fn read_text(xml: &mut Deserializer<'_>) -> DeResult<String> {

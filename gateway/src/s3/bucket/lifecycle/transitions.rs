@@ -1,6 +1,7 @@
 //! `Transition` and `NoncurrentVersionTransition` as a document has them, and their checks.
 
-use super::draft::{check_kept, parse_date, read_number, read_text, set};
+use super::draft::{check_kept, parse_date, read_number, read_text};
+use crate::xml::documents::set;
 use s3s::xml::{DeError, DeResult, Deserializer};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::collections::BTreeSet;

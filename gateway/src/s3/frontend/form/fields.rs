@@ -1,22 +1,10 @@
 //! Reads a form: its fields up to the file, and then the file as a stream.
 
+use super::parts::{FileBody, MAX_HEAD_BYTES, PartNames, PartReader, malformed};
 use crate::http::upload_body::UploadBody;
-use crate::s3::protocol::error::body_error;
-use bytes::Bytes;
-use futures::Stream;
 use http::{HeaderMap, header};
-use http_body::{Body, Frame};
-use s3s::{S3Error, S3ErrorCode, S3Result, StdError, s3_error};
-use s3s_multipart::{
-    Boundary, Error as FormError, Multipart, PartDataStream, parse_content_disposition,
-};
-use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll, ready};
+use s3s::{Body, S3ErrorCode, S3Result, s3_error};
 
-/// What may come before the content of the file, as on S3.
-const MAX_HEAD_BYTES: usize = 20 << 10;
 /// Stands for the name of the file, in any field.
 const FILE_NAME: &str = "${filename}";
 
@@ -32,40 +20,15 @@ impl Form {
     ///
     /// # Errors
     /// The form is malformed or has no file, its fields are too long, or one of them is repeated.
-    pub(super) async fn read(boundary: &Boundary, body: UploadBody) -> S3Result<(Self, FileBody)> {
-        let left = Arc::new(AtomicUsize::new(MAX_HEAD_BYTES));
-        let body = FormBody {
-            body,
-            left: Arc::clone(&left),
-        };
-        let mut parts = Multipart::new(body, boundary, MAX_HEAD_BYTES);
+    pub(super) async fn read(boundary: &str, body: UploadBody) -> S3Result<(Self, FileBody)> {
+        let mut parts = PartReader::open(boundary, Body::http_body(body)).await?;
         let mut fields = Vec::new();
-        while let Some(mut part) = parts.next_part().await.map_err(form_error)? {
-            let mut named = None;
-            while let Some(header) = part.next_header().await.map_err(form_error)? {
-                if header.name.eq_ignore_ascii_case("content-disposition") {
-                    let found = parse_content_disposition(header.value);
-                    named = found.and_then(|found| {
-                        let file = found.file_name.unwrap_or_default();
-                        Some((text(found.name?)?.to_ascii_lowercase(), text(file)?))
-                    });
-                }
-            }
-            let (name, file_name) = named.ok_or_else(malformed)?;
+        while let Some(PartNames { name, file_name }) = parts.next_part().await? {
             if name == "file" {
-                let file = part.take_data_stream().map_err(form_error)?;
-                if file.multipart_consumed() > MAX_HEAD_BYTES as u64 {
-                    return Err(S3ErrorCode::MaxPostPreDataLengthExceededError.into());
-                }
-                left.store(usize::MAX, Ordering::Relaxed);
                 let fields = fill_in(fields, &base_name(&file_name))?;
-                return Ok((Self { fields }, FileBody(file)));
+                return Ok((Self { fields }, parts.into_file()));
             }
-            let mut value = Vec::new();
-            while let Some(piece) = part.next_data().await.map_err(form_error)? {
-                value.extend_from_slice(&piece);
-            }
-            let value = text(&value).ok_or_else(malformed)?;
+            let value = parts.text().await?;
             // The policy and the upload must not look at different ones.
             if fields.iter().any(|(known, _)| *known == name) {
                 return Err(s3_error!(
@@ -105,14 +68,19 @@ impl Form {
 ///
 /// # Errors
 /// The header `Content-Type` has none, or a malformed one.
-pub(super) fn boundary(headers: &HeaderMap) -> S3Result<Boundary> {
+pub(super) fn boundary(headers: &HeaderMap) -> S3Result<&str> {
     let kind = headers.get(header::CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
     let parameters = kind.split(';').skip(1);
     let mut parameters = parameters.filter_map(|parameter| parameter.split_once('='));
     let found = parameters.find(|(name, _)| name.trim().eq_ignore_ascii_case("boundary"));
     let (_, text) = found.ok_or_else(malformed)?;
-    Boundary::new(text.trim().trim_matches('"').as_bytes()).map_err(|_| malformed())
+    let text = text.trim().trim_matches('"');
+    // RFC 2046, section 5.1.1.
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "'()+_,-./:=? ".contains(c);
+    let is_valid =
+        (1..=70).contains(&text.len()) && text.chars().all(is_allowed) && !text.ends_with(' ');
+    is_valid.then_some(text).ok_or_else(malformed)
 }
 
 /// Replaces [`FILE_NAME`] in all fields. The signed text and the signature stay as they are.
@@ -140,77 +108,6 @@ fn base_name(file: &str) -> String {
     let name = file.replace("\\\"", "\"");
     let last = name.rsplit(['/', '\\']).next();
     last.unwrap_or_default().to_owned()
-}
-
-fn text(bytes: &[u8]) -> Option<String> {
-    std::str::from_utf8(bytes).ok().map(str::to_owned)
-}
-
-fn malformed() -> S3Error {
-    s3_error!(
-        MalformedPOSTRequest,
-        "The body of your POST request is not well-formed multipart/form-data."
-    )
-}
-
-fn form_error(error: FormError) -> S3Error {
-    match error {
-        FormError::StreamReadFailed(error) if error.is::<HeadTooLong>() => s3_error!(
-            MaxPostPreDataLengthExceededError,
-            "Your POST request fields preceding the upload file were too large."
-        ),
-        FormError::StreamReadFailed(error) => body_error(error),
-        _ => malformed(),
-    }
-}
-
-/// More than [`MAX_HEAD_BYTES`] came before the file.
-#[derive(Debug, thiserror::Error)]
-#[error("the fields before the file are too long")]
-struct HeadTooLong;
-
-/// The body of the request, as the parser reads it.
-struct FormBody {
-    body: UploadBody,
-    /// How much the parser may still read. It reads on only if it has not found the file yet.
-    left: Arc<AtomicUsize>,
-}
-
-impl Stream for FormBody {
-    type Item = Result<Bytes, FormError>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let left = self.left.load(Ordering::Relaxed);
-        if left == 0 {
-            return Poll::Ready(Some(Err(FormError::stream_read_failed(HeadTooLong))));
-        }
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
-        let data = frame.map(|frame| {
-            let data = frame.map(|frame| frame.into_data().unwrap_or_default());
-            data.map_err(FormError::StreamReadFailed)
-        });
-        if let (Some(Ok(data)), true) = (&data, left != usize::MAX) {
-            let left = left.saturating_sub(data.len());
-            self.left.store(left, Ordering::Relaxed);
-        }
-        Poll::Ready(data)
-    }
-}
-
-/// The content of the file. It ends with an error unless the whole file arrived.
-pub(super) struct FileBody(PartDataStream<FormBody>);
-
-impl Body for FileBody {
-    type Data = Bytes;
-    type Error = StdError;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
-        let data = ready!(Pin::new(&mut self.0).poll_next(cx));
-        Poll::Ready(data.map(|data| data.map(Frame::data).map_err(StdError::from)))
-    }
 }
 
 #[cfg(test)]
@@ -274,9 +171,7 @@ mod tests {
         ] {
             let mut headers = HeaderMap::new();
             headers.insert(header::CONTENT_TYPE, kind.parse().expect("a header"));
-            let boundary = boundary(&headers).ok();
-            let boundary = boundary.as_ref().map(Boundary::as_bytes);
-            assert_eq!(boundary, found.map(str::as_bytes), "{kind}");
+            assert_eq!(boundary(&headers).ok(), found, "{kind}");
         }
     }
 }

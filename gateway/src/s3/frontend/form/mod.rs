@@ -20,6 +20,7 @@
 
 mod answer;
 mod fields;
+mod parts;
 mod policy;
 mod signature;
 mod upload;
@@ -70,7 +71,7 @@ pub(super) async fn accept(
             "Only one auth mechanism allowed: a form is signed in its fields, not in the Authorization header."
         ));
     }
-    let (form, file) = Form::read(&fields::boundary(request.headers())?, body).await?;
+    let (form, file) = Form::read(fields::boundary(request.headers())?, body).await?;
     request.target.key = form.get("key").map(str::to_owned);
     signature::named_key(&form).clone_into(named_key);
     let identity = signature::identity(&form, verifier).await?;

@@ -10,12 +10,13 @@
 //! accept it: AWS keeps it for old regions only, and a key that signs with it is protected less well.
 
 use super::fields::Form;
-use crate::auth::signature::version_4::{ALGORITHM, MAX_LIFETIME_SECONDS, age, compare};
+use crate::auth::signature::version_4::{MAX_LIFETIME_SECONDS, age, compare};
 use crate::auth::signature::{
-    Identity, SECURITY_TOKEN, SignaturePlace, SignatureScope, Verifier, version_2,
+    Credential, Identity, SECURITY_TOKEN, SignaturePlace, SignatureScope, SigningDate, Verifier,
+    version_2,
 };
 use s3s::{S3Error, S3Result, s3_error};
-use s3s_sigv4::{AmzDate, CredentialV4};
+use sigv4::ALGORITHM;
 use std::time::Duration;
 
 /// The id of the access key that a form names. It proves nothing.
@@ -49,7 +50,7 @@ pub(super) async fn identity(form: &Form, verifier: &Verifier) -> S3Result<Ident
                 .caller(required(form, "AWSAccessKeyId")?, form.get(SECURITY_TOKEN))
                 .await?;
             compare(
-                &s3s_sigv2::calculate_signature(caller.secret().expose(), policy),
+                &version_2::sign(caller.secret().expose(), policy),
                 signature,
             )?;
             Ok(Identity::signed(caller, SignaturePlace::Form, None))
@@ -66,24 +67,24 @@ async fn version_4(form: &Form, policy: &str, verifier: &Verifier) -> S3Result<I
             "X-Amz-Algorithm only supports \"AWS4-HMAC-SHA256\""
         ));
     }
-    let credential = CredentialV4::parse(required(form, "X-Amz-Credential")?);
-    let credential = credential.map_err(|_| {
+    let credential = Credential::parse(required(form, "X-Amz-Credential")?);
+    let credential = credential.ok_or_else(|| {
         credential_error("expecting \"<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request\".")
     })?;
-    let date = AmzDate::parse(required(form, "X-Amz-Date")?);
-    let date = date.map_err(|_| {
+    let date = SigningDate::parse(required(form, "X-Amz-Date")?);
+    let date = date.ok_or_else(|| {
         s3_error!(
             InvalidArgument,
             "X-Amz-Date must be formatted via ISO8601 Long format"
         )
     })?;
-    if credential.date != date.fmt_date().as_str() {
+    if credential.day != date.day() {
         return Err(credential_error("its day is not that of X-Amz-Date."));
     }
-    if credential.aws_service != "s3" {
+    if credential.service != "s3" {
         return Err(credential_error("incorrect service; expecting 's3'."));
     }
-    let region = credential.aws_region;
+    let region = credential.region;
     verifier.check_region(region, SignaturePlace::Form)?;
     let age = age(
         &date,
@@ -93,7 +94,9 @@ async fn version_4(form: &Form, policy: &str, verifier: &Verifier) -> S3Result<I
         .caller(credential.access_key_id, form.get(SECURITY_TOKEN))
         .await?;
     compare(
-        &s3s_sigv4::calculate_signature(policy, caller.secret().expose(), &date, region, "s3"),
+        &credential
+            .signing_key(caller.secret().expose())
+            .sign(policy),
         signature,
     )?;
     let scope = SignatureScope {
