@@ -67,8 +67,6 @@ pub(super) fn put(client: &S3Client, path: &str, tags: &[Tag]) -> Result<()> {
         )
     };
     let tags: String = tags.iter().map(element).collect();
-    // A parser would read a carriage return as a line feed.
-    let tags = tags.replace('\r', "&#13;");
     let body = format!("<Tagging><TagSet>{tags}</TagSet></Tagging>");
     let request = client.prepare(Method::PUT, path).query(&TAGGING).body(body);
     request.persistent().send().map(drop)

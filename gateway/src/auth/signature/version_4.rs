@@ -167,10 +167,14 @@ impl<'r> Claim<'r> {
         }
     }
 
-    /// The values of the signed headers. `None`: one is missing or is not UTF-8.
+    /// The values of the signed headers. `None`: one is missing, is named twice or is not UTF-8.
     fn header_values<'p>(&'p self, parts: &'p Parts) -> Option<Vec<(&'p str, &'p str)>> {
-        let mut headers = Vec::with_capacity(self.signed_headers.len());
+        let mut headers: Vec<(&str, &str)> = Vec::with_capacity(self.signed_headers.len());
         for name in &self.signed_headers {
+            // Each repetition would copy the value, so a head of 64 KiB could take gigabytes.
+            if headers.iter().any(|(it, _)| it.eq_ignore_ascii_case(name)) {
+                return None;
+            }
             let before = headers.len();
             for value in parts.headers.get_all(*name) {
                 headers.push((*name, std::str::from_utf8(value.as_bytes()).ok()?));

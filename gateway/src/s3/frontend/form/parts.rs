@@ -107,17 +107,20 @@ impl PartReader {
 
 /// Finds `Content-Disposition`. `head` begins with the rest of the boundary's line, which must be blank.
 fn disposition(head: &[u8]) -> Option<&str> {
-    let mut lines = std::str::from_utf8(head).ok()?.split("\r\n");
-    lines.next().filter(|rest| rest.trim_ascii().is_empty())?;
+    let mut lines = head
+        .split(|byte| *byte == b'\n')
+        .map(<[u8]>::trim_ascii_end);
+    lines.next().filter(|rest| rest.is_empty())?;
     let mut found = None;
     for line in lines {
-        let (name, value) = line.split_once(':')?;
+        let colon = line.iter().position(|byte| *byte == b':')?;
+        let (name, value) = (&line[..colon], &line[colon + 1..]);
         http::HeaderValue::try_from(value).ok()?;
         if http::HeaderName::try_from(name).ok()? == http::header::CONTENT_DISPOSITION {
             found = Some(value);
         }
     }
-    found
+    std::str::from_utf8(found?).ok()
 }
 
 impl PartNames {
@@ -138,7 +141,7 @@ impl PartNames {
             let value = value.trim_ascii();
             value
                 .strip_prefix('"')
-                .map_or(Some(value), |rest| rest.strip_suffix('"'))
+                .map_or(Some(value), |rest| Some(rest.rsplit_once('"')?.0))
         };
         Some(Self {
             name: parameter("name")?.to_ascii_lowercase(),
@@ -258,6 +261,12 @@ mod tests {
         }
     }
 
+    #[test]
+    fn other_headers_need_not_be_utf_8() {
+        let head = b"\r\nContent-Type: a/b; name=\xe4\r\nContent-Disposition:form-data";
+        assert_eq!(disposition(head), Some("form-data"));
+    }
+
     /// Names are found in any order and case, and never inside quotes.
     #[test]
     fn names_are_found() {
@@ -271,6 +280,7 @@ mod tests {
                 r#"form-data; name=a; filename="C:\ä"; filename*=b"#,
                 Some(("a", r"C:\ä")),
             ),
+            (r#"form-data; name="a" x; filename="b" y"#, Some(("a", "b"))),
             ("form-data; filename=a", None),
             ("form-data; name=\"a", None),
             ("attachment; name=a", None),
