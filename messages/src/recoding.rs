@@ -294,8 +294,8 @@ impl fmt::Display for RecodeGoal {
             .coding
             .map(|it| format!("{}+{}", it.data_shards(), it.parity_shards()));
         let class = self.class.map(|class| match class {
-            DiskClass::Flash => "flash".to_owned(),
             DiskClass::Spinning => "spinning disks".to_owned(),
+            other => other.to_string(),
         });
         let parts: Vec<String> = coding.into_iter().chain(class).collect();
         f.write_str(&parts.join(" on "))

@@ -43,7 +43,7 @@ struct Cost {
 
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     crate::build_servers()?;
-    let programs = workspace.target().join("release");
+    let programs = workspace.target().join("dist");
     let without = start(&programs, "bench-audit-off", &[])?;
     let with = start(&programs, "bench-audit-on", &["audit = true"])?;
     let setups = [

@@ -14,7 +14,7 @@ const OBJECTS: u64 = 2000;
 /// Prints the ratios. Both run as `strongroom dev`, without a read cache, on a bucket without versions or a policy.
 pub(crate) fn run(workspace: &Workspace, other: &Path) -> Result<()> {
     crate::build_servers()?;
-    let programs = workspace.target().join("release");
+    let programs = workspace.target().join("dist");
     let load = programs.join("load");
     let servers = [
         Server::dev(&programs.join("strongroom"), "bench", &[])?,

@@ -26,7 +26,7 @@ struct Bench {
 
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     crate::build_servers()?;
-    let programs = workspace.target().join("release");
+    let programs = workspace.target().join("dist");
     let mut bench = Bench {
         server: Server::strongroom(&programs.join("strongroom"), CACHE_MIB)?,
         load: programs.join("load"),

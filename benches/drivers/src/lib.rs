@@ -159,21 +159,34 @@ pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
 /// Runs a program of `benches`.
 fn program(name: &str, options: &[String]) -> Result<()> {
     let mut run = command::cargo("run");
-    run.args(["--release", "-p", "strongroom-benches", "--bin", name, "--"]);
+    run.args([
+        "--profile=dist",
+        "-p",
+        "strongroom-benches",
+        "--bin",
+        name,
+        "--",
+    ]);
     command::run(run.args(options))
 }
 
 /// Builds Strongroom and the load program. All benchmarks do it in the same way, so that nothing is built twice.
 fn build_servers() -> Result<()> {
     let mut build = command::cargo("build");
-    build.args(["--release", "-p", "strongroom", "-p", "strongroom-benches"]);
+    build.args([
+        "--profile=dist",
+        "-p",
+        "strongroom",
+        "-p",
+        "strongroom-benches",
+    ]);
     command::run(build.args(["--bin", "strongroom", "--bin", "load"]))
 }
 
 /// Builds a program of `benches` as [`program`] runs it.
 fn build(name: &str) -> Result<()> {
     let mut build = command::cargo("build");
-    command::run(build.args(["--release", "-p", "strongroom-benches", "--bin", name]))
+    command::run(build.args(["--profile=dist", "-p", "strongroom-benches", "--bin", name]))
 }
 
 /// Builds the load program with the dev profile, as the tests do.

@@ -39,7 +39,7 @@ pub struct Options {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut micro = run::cargo("run");
-    micro.args(["--release", "-p", "strongroom-bench-micro", "--"]);
+    micro.args(["--profile=dist", "-p", "strongroom-bench-micro", "--"]);
     for question in &options.questions {
         micro.arg(format!("^micro::{}::", question.replace('-', "_")));
     }

@@ -1,4 +1,4 @@
-//! The programs of a benchmark: built in release mode, unless the user names them.
+//! The programs of a benchmark: built with the profile `dist`, unless the user names them.
 
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use strongroom_tests::place;
 
 #[derive(Clone, clap::Args)]
 pub(crate) struct GivenStrongroom {
-    /// Measure this `strongroom`, not a release build of the workspace
+    /// Measure this `strongroom`, not a `dist` build of the workspace
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
 }
@@ -50,11 +50,16 @@ impl Given {
     pub(crate) fn built(&self) -> Result<Programs> {
         let strongroom = find(self.strongroom.program.as_deref(), "strongroom")?;
         // Cargo names the folder after the profile.
-        let is_release = strongroom
-            .parent()
-            .is_some_and(|folder| folder.ends_with("release"));
+        let is_in = |name: &&str| {
+            strongroom
+                .parent()
+                .is_some_and(|folder| folder.ends_with(name))
+        };
         Ok(Programs {
-            profile: if is_release { "release" } else { "unknown" },
+            profile: ["dist", "release"]
+                .into_iter()
+                .find(is_in)
+                .unwrap_or("unknown"),
             strongroom,
             load: find(self.load.as_deref(), "load")?,
         })
@@ -62,7 +67,7 @@ impl Given {
 }
 
 fn find(given: Option<&Path>, name: &str) -> Result<PathBuf> {
-    let built = place::target()?.join("release").join(name);
+    let built = place::target()?.join("dist").join(name);
     let path = given.unwrap_or(&built);
     let found = path.canonicalize();
     found.with_context(|| format!("looking for the program {}", path.display()))

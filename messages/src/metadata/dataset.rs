@@ -9,9 +9,6 @@ use types::id::{BucketId, RequestId};
 use types::name::{BucketName, ObjectKey};
 use types::size::ByteCount;
 
-/// What stands between the name of a bucket and the number of its version.
-const SEPARATOR: &str = "--v";
-
 /// The bucket that a data set version belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatasetSource {
@@ -129,20 +126,6 @@ pub enum StagingState {
     Incomplete,
 }
 
-impl BucketName {
-    /// The name of a version of this bucket. `None` if it would be too long.
-    pub fn of_version(&self, number: u32) -> Option<Self> {
-        Self::try_from(format!("{self}{SEPARATOR}{number}")).ok()
-    }
-
-    /// The number of the version, if the name has the form of one: `corpus--v3`.
-    pub fn version_number(&self) -> Option<u32> {
-        let (_, number) = self.as_str().rsplit_once(SEPARATOR)?;
-        let is_plain = !number.starts_with('0') && number.bytes().all(|byte| byte.is_ascii_digit());
-        number.parse().ok().filter(|_| is_plain)
-    }
-}
-
 impl Bucket {
     /// The identity of a data set version. `None`: it is an ordinary bucket.
     pub fn dataset_identity(&self) -> Option<DatasetIdentity> {
@@ -176,33 +159,5 @@ impl Dataset {
             }),
             ..source
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Only names with a plain number at the end are names of versions.
-    #[test]
-    fn names_of_versions_are_recognised() {
-        for (name, number) in [
-            ("corpus--v3", Some(3)),
-            ("a--v1--v20", Some(20)),
-            ("imagenet-v2", None),
-            ("corpus--v", None),
-            ("corpus--v03", None),
-            ("corpus--v0", None),
-            ("corpus--v3a", None),
-            ("corpus--v99999999999", None),
-        ] {
-            let parsed = BucketName::try_from(name.to_owned());
-            let found = parsed.ok().and_then(|name| name.version_number());
-            assert_eq!(found, number, "{name}");
-        }
-        let name = BucketName::try_from("corpus".to_owned()).unwrap();
-        assert_eq!(name.of_version(3).unwrap().as_str(), "corpus--v3");
-        let long = BucketName::try_from("a".repeat(60)).unwrap();
-        assert_eq!(long.of_version(3), None);
     }
 }

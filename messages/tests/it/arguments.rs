@@ -1,8 +1,6 @@
 //! The arguments of every call to the metadata service, against golden files.
 
-use super::{
-    datasets, key, name, object_lock, profile, shares, stored, transfers, types, versions,
-};
+use super::{datasets, key, name, object_lock, profile, shares, stored, transfers, versions};
 use ::golden::check;
 use futures::FutureExt;
 use futures::executor::block_on;

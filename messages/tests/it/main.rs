@@ -9,6 +9,7 @@ mod datasets;
 mod directories;
 mod encryption;
 mod healing;
+mod label_catalogue;
 mod members;
 mod object_lock;
 mod recoding;

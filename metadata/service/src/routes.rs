@@ -23,7 +23,7 @@ macro_rules! routes {
             $($(pub(super) fn $call(server: &MetadataServer) -> &$part { &server.$field })+)+
             $(pub(super) use std::convert::identity as $own;)?
         }
-        types::$service!(answered by MetadataServer through $service);
+        messages::$service!(answered by MetadataServer through $service);
     };
 }
 

@@ -9,7 +9,7 @@ fn no_import_runs_back_up_between_the_parts_of_a_crate() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let read = |file: &Path| std::fs::read_to_string(workspace.join(file)).ok();
     let manifest = read(Path::new("Cargo.toml")).unwrap();
-    let (_, members) = manifest.split_once("\nmembers = [").unwrap();
+    let (_, members) = manifest.split_once("\ndefault-members = [").unwrap();
     let (members, _) = members.split_once(']').unwrap();
     let mut members = Vec::from_iter(members.split('"').skip(1).step_by(2).map(Path::new));
     members.retain(|member| !TOOLS.iter().any(|tool| member.starts_with(tool)));

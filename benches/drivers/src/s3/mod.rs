@@ -59,7 +59,7 @@ pub struct Options {
     /// After each case, keep the first server under its load for so long, for a profiler
     #[arg(long, value_name = "SECONDS")]
     hold: Option<u64>,
-    /// Measure the program of `cargo xtask release`, not a plain release build
+    /// Measure the program of `cargo xtask release`, not a plain `dist` build
     #[arg(long, conflicts_with_all = ["short", "program"])]
     guided: bool,
     /// Keep the cases of the last run that are not measured now

@@ -82,7 +82,7 @@ impl ServerKeys {
         let ca = std::fs::read_to_string(folder.ca());
         let cluster = ClusterKeys {
             ca: ca.with_context(|| format!("reading {}", folder.ca().display()))?,
-            authority: root_key::authority_key(&folder, &secrets)?.clone(),
+            authority: root_key::authority_key(folder, &secrets)?.clone(),
             rings: secrets.rings,
             recovery_key: None,
         };

@@ -1,6 +1,5 @@
 //! Labels by names.
 
-use super::types;
 use proptest::collection::{btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
