@@ -4,13 +4,23 @@ use crate::fleet::{Fleet, HEAL_AFTER, Healing};
 use crate::size::{FleetSize, HOUR, MINUTE};
 use crate::trials::{EXACT_STRIDE, Span};
 use crate::years::{self, Plan};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bench_report::Report;
 use types::DiskId;
 
 const MOST_GROWTH: f64 = 1.2;
 const MOST_IDLE_ROWS: f64 = 1.2;
 const MOST_IMBALANCE: f64 = 0.05;
+const LOST: &str = "lost";
+const STALLED: &str = "an operator is needed";
+
+/// Lost data and healing that stalls are failures. A missed figure is only printed.
+pub(crate) fn verdict(report: &Report) -> Result<()> {
+    let missed = report.missed();
+    ensure!(!missed.contains(&LOST), "data was lost");
+    ensure!(!missed.contains(&STALLED), "the cluster needed an operator");
+    Ok(())
+}
 
 /// The loss of a disk, and of a server.
 pub(crate) async fn rebuilds(report: &mut Report, size: FleetSize) -> Result<()> {
@@ -115,7 +125,7 @@ async fn years(report: &mut Report, plan: Plan) -> Result<Fleet> {
         }
         (None, None) => "nothing".to_owned(),
     };
-    report.check("lost", &found, hardware.account.lost.is_empty());
+    report.check(LOST, &found, hardware.account.lost.is_empty());
     let found = match &outcome.stalls[..] {
         [] => format!(
             "never; the longest healing took {} min",
@@ -123,7 +133,7 @@ async fn years(report: &mut Report, plan: Plan) -> Result<Fleet> {
         ),
         [first, ..] => format!("{} times, first: {first}", outcome.stalls.len()),
     };
-    report.check("an operator is needed", &found, outcome.stalls.is_empty());
+    report.check(STALLED, &found, outcome.stalls.is_empty());
     let (apart, disks) = outcome.imbalance;
     let found = format!("at most {:.1} % apart, with {disks} disks", 100.0 * apart);
     report.check("disks at rest", &found, apart <= MOST_IMBALANCE);
@@ -217,6 +227,14 @@ mod tests {
         let report = report_of(plan).await;
         let (missed, text) = (report.missed(), report.to_string());
         assert!(missed.contains(&"lost"), "{text}");
+        assert_eq!(verdict(&report).unwrap_err().to_string(), "data was lost");
         assert_eq!(report_of(plan).await.to_string(), text);
+    }
+
+    #[test]
+    fn a_missed_figure_is_no_failure() {
+        let mut report = Report::quiet();
+        report.check("a disk of the grown cluster", "too slow", false);
+        verdict(&report).unwrap();
     }
 }

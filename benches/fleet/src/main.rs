@@ -29,7 +29,7 @@ mod trials;
 mod wire;
 mod years;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use bench_report::Report;
 use clap::{Parser, ValueEnum};
 use fleet::Healing;
@@ -105,7 +105,5 @@ async fn main() -> Result<()> {
         let seconds = began.elapsed().as_secs();
         report.note(format!("       simulated in {seconds} s"));
     }
-    let missed = report.missed();
-    ensure!(missed.is_empty(), "missed: {}", missed.join(", "));
-    Ok(())
+    figures::verdict(&report)
 }
