@@ -1,7 +1,7 @@
 //! Whole-system tests: the real program with real S3 clients and real faults.
 //!
 //! Most tests share one cluster ([`support::cluster`]). Tests that stop or damage a cluster start their own. `cargo
-//! xtask test` builds the program and runs the tests. `cargo xtask soak` runs some of them for longer.
+//! xtask test --all --part system` runs them. `cargo xtask soak` runs some of them for longer.
 
 mod accounts;
 mod batches;

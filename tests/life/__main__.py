@@ -45,9 +45,9 @@ def arguments() -> argparse.Namespace:
     what("--seeds", type=int, nargs="+", metavar="N", help="these seeds [default: new ones]")
     what("--story", type=Path, metavar="FILE", help="repeat a story or a transcript")
     what("--expected", nargs="*", metavar="NAME", help="tell the stories of known faults, or some")
-    what("--stories", nargs="*", metavar="NAME", help="tell the stories of the suite, or some")
+    what("--stories", nargs="*", metavar="NAME", help="tell all stories, or some")
     what("--list", action="store_true", help="list the steps with their arguments")
-    add("--with-stories", action="store_true", help="tell the suite's stories after the seeds")
+    add("--with-stories", action="store_true", help="tell the stories after the seeds")
     add("--minutes", type=float, default=10, help="begin new seeds for this long [default: 10]")
     add("--first-seed", type=int, metavar="N", help="the first of the new seeds [default: any]")
     add(

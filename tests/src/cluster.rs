@@ -429,8 +429,9 @@ pub fn signal_terminate(process: u32) -> Result<()> {
 }
 
 pub(crate) fn signal(process: u32, name: &str) -> Result<()> {
-    let status = Command::new("kill")
-        .args(["-s", name, &process.to_string()])
+    // The shell's own `kill`: a minimal system has no such program.
+    let status = Command::new("sh")
+        .args(["-c", r#"kill -s "$0" "$1""#, name, &process.to_string()])
         .status()
         .context("running kill")?;
     ensure!(status.success(), "kill -s {name} {process}: {status}");

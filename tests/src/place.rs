@@ -36,7 +36,7 @@ pub fn program() -> Result<PathBuf> {
     };
     ensure!(
         path.is_file(),
-        "{} does not exist; build it with `cargo build --ignore-rust-version -p strongroom`, or run \
+        "{} does not exist; build it with `cargo build -p strongroom`, or run \
          `cargo xtask test`, which does",
         path.display()
     );

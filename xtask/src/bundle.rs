@@ -260,6 +260,7 @@ mod tests {
     /// of checksums once the archive is unpacked.
     /// Method: a small bundle, not compressed, in which each file is damaged in turn.
     #[test]
+    #[ignore = "needs ssh-keygen; the part `bundle` runs it"]
     fn damage_to_any_file_is_found() {
         let folder = std::env::temp_dir().join(format!("strongroom-bundle-{}", std::process::id()));
         let staged = folder.join("small");

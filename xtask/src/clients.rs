@@ -8,7 +8,7 @@
 //! docs/reference/s3-compatibility/ kept results, from which `report` writes docs/reference/s3-compatibility.md
 //! ```
 //!
-//! If a client cannot be installed, the results contain the error. `cargo xtask test` runs a few of the clients, too.
+//! If a client cannot be installed, the results contain the error.
 
 use crate::python::{Python, quietly};
 use crate::s3_tests::kept;
@@ -42,37 +42,30 @@ enum Home {
 struct Client {
     name: &'static str,
     home: Home,
-    /// Whether `cargo xtask test` runs it.
-    in_suite: bool,
 }
 
 const CLIENTS: [Client; 17] = [
-    client("boto3", Home::Suite, true),
-    // Each of its calls starts Python. The suite has `test_awscli.py`, and this scenario with boto3.
-    client("awscli", Home::Suite, false),
-    client("s5cmd", Home::Suite, true),
-    client("rclone", Home::Suite, true),
-    client("pyarrow", Home::Suite, true),
-    client("aws_sdk_s3", Home::Cargo, true),
-    client("object_store", Home::Cargo, true),
-    client("javascript", Home::Node, false),
-    client("awscrt", Home::Matrix, false),
-    client("s3torchconnectorclient", Home::Matrix, false),
-    client("s3dlio", Home::Matrix, false),
-    client("webdataset", Home::Matrix, false),
-    client("obstore", Home::Matrix, false),
-    client("s3fs", Home::S3fs, false),
-    client("minio", Home::Matrix, false),
-    client("s3cmd", Home::Matrix, false),
-    client("aws-sdk-go-v2", Home::Go, false),
+    client("boto3", Home::Suite),
+    client("awscli", Home::Suite),
+    client("s5cmd", Home::Suite),
+    client("rclone", Home::Suite),
+    client("pyarrow", Home::Suite),
+    client("aws_sdk_s3", Home::Cargo),
+    client("object_store", Home::Cargo),
+    client("javascript", Home::Node),
+    client("awscrt", Home::Matrix),
+    client("s3torchconnectorclient", Home::Matrix),
+    client("s3dlio", Home::Matrix),
+    client("webdataset", Home::Matrix),
+    client("obstore", Home::Matrix),
+    client("s3fs", Home::S3fs),
+    client("minio", Home::Matrix),
+    client("s3cmd", Home::Matrix),
+    client("aws-sdk-go-v2", Home::Go),
 ];
 
-const fn client(name: &'static str, home: Home, in_suite: bool) -> Client {
-    Client {
-        name,
-        home,
-        in_suite,
-    }
+const fn client(name: &'static str, home: Home) -> Client {
+    Client { name, home }
 }
 
 /// What the scenario gets to know about a client.
@@ -83,16 +76,6 @@ enum Installation {
     Command(Vec<PathBuf>),
     /// Why it could not be installed.
     Missing(String),
-}
-
-/// The tests of the clients that `cargo xtask test` runs.
-pub(crate) fn in_suite(
-    workspace: &Workspace,
-    suite: &Python,
-    cluster: &Cluster,
-) -> Result<Command> {
-    let chosen = CLIENTS.iter().filter(|client| client.in_suite);
-    pytest(workspace, suite, cluster, chosen, "test_clients.py")
 }
 
 /// Runs all clients, or those in `names`. With `keep`, writes the results into the documentation.

@@ -48,7 +48,7 @@ pub(crate) fn folder(workspace: &Workspace) -> PathBuf {
 
 /// Packs the corpus into `out`, and replaces an earlier one.
 pub(crate) fn pack(out: &Path) -> Result<Packed> {
-    run::run(&mut cargo_fetch())?;
+    run::run(cargo("fetch").arg("--quiet"))?;
     let sources = sources()?;
     let making = out.with_extension("new");
     if making.exists() {
@@ -75,13 +75,6 @@ pub(crate) fn pack(out: &Path) -> Result<Packed> {
         packed.shards
     );
     Ok(packed)
-}
-
-fn cargo_fetch() -> std::process::Command {
-    // `cargo fetch` compiles nothing and has no `--ignore-rust-version`.
-    let mut command = std::process::Command::new(cargo("fetch").get_program());
-    command.args(["fetch", "--quiet"]);
-    command
 }
 
 /// All source files, sorted by their path in the registry.

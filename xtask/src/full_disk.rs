@@ -1,14 +1,13 @@
 //! `cargo xtask full-disk`: fills a storage server's disk on a small file system, deletes most of it, and fills it
 //! again.
 //!
-//! A file of 1 GiB under `target/` gets the file system ext4, then XFS, and is mounted beside itself. The test `full`
-//! of `storage-node` runs there. Mounting needs root. Without root, or without the program that creates a file system,
-//! the test is skipped with a message.
+//! A file of 1 GiB under `target/` gets the file system, and is mounted beside itself, which needs root. The test `full`
+//! of `storage-node` runs there.
 
-use crate::features;
 use crate::run::{self, cargo};
 use crate::workspace::Workspace;
-use anyhow::{Context, Result};
+use crate::{features, needs};
+use anyhow::{Context, Result, ensure};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
@@ -16,24 +15,22 @@ use std::process::Command;
 const PACKAGE: &str = "strongroom-storage-node";
 /// XFS needs at least 300 MB.
 const SIZE: u64 = 1 << 30;
-/// File systems, and the commands that create them.
-const FILE_SYSTEMS: [(&str, &[&str]); 2] = [
-    ("ext4", &["mkfs.ext4", "-q", "-F"]),
-    ("xfs", &["mkfs.xfs", "-q", "-f"]),
-];
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(crate) enum FileSystem {
+    Ext4,
+    Xfs,
+}
 
 /// Runs the test on each file system.
-pub(crate) fn run() -> Result<()> {
-    if !is_root() {
-        eprintln!("mounting needs root: the tests of full disks are skipped");
-        return Ok(());
-    }
+pub(crate) fn run(file_systems: &[FileSystem]) -> Result<()> {
+    ensure!(needs::is_root(), "mounting a file system needs root");
     let workspace = Workspace::read()?;
-    for (name, make) in FILE_SYSTEMS {
-        if Command::new(make[0]).arg("-V").output().is_err() {
-            eprintln!("{} is not installed: {name} is skipped", make[0]);
-            continue;
-        }
+    for file_system in file_systems {
+        let (name, make) = match file_system {
+            FileSystem::Ext4 => ("ext4", &["mkfs.ext4", "-q", "-F"]),
+            FileSystem::Xfs => ("xfs", &["mkfs.xfs", "-q", "-f"]),
+        };
         let folder = workspace.target().join("full-disk").join(name);
         fs::create_dir_all(&folder).with_context(|| format!("making {}", folder.display()))?;
         let tested = on(&folder, make);
@@ -62,9 +59,4 @@ fn on(folder: &Path, make: &[&str]) -> Result<()> {
     // Also after a failed test.
     let unmounted = run::run(Command::new("umount").arg(&mounted));
     tested.and(unmounted)
-}
-
-fn is_root() -> bool {
-    let user = Command::new("id").arg("-u").output();
-    user.is_ok_and(|answer| answer.stdout == b"0\n")
 }

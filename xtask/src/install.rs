@@ -12,7 +12,7 @@ use std::process::Command;
 use strongroom_tests::{Cluster, Shape};
 
 /// The options of `cargo install` in the README.
-const FLAGS: [&str; 2] = ["--locked", "--ignore-rust-version"];
+const FLAGS: [&str; 1] = ["--locked"];
 /// Without optimisation the build takes a fifth of the time. The test only asks whether the build succeeds.
 const QUICK: [(&str, &str); 3] = [
     ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),

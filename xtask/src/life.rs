@@ -1,5 +1,5 @@
-//! `cargo xtask life`: two sites of real processes live through random steps, and a model judges them. The test is in
-//! `tests/life/`, which also reads the options.
+//! `cargo xtask life` and `cargo xtask half-broken`. The tests are in `tests/life/` and `tests/half_broken/`, which also
+//! read the options.
 
 use crate::python::{self, Python};
 use crate::steps::Report;
@@ -8,18 +8,13 @@ use crate::{build, debian, run};
 use anyhow::Result;
 use std::process::Command;
 
-/// The seeds of the suite. Together they turn on every kind of step that has a weight. `tests/life/stories.toml` has the others.
+/// The fixed seeds. Together they turn on every kind of step that has a weight. `tests/life/stories.toml` has the others.
 const SEEDS: [&str; 8] = ["3", "6", "8", "9", "11", "18", "19", "20"];
 
-/// Builds the program, unless the arguments name another one.
-pub(crate) fn command(arguments: &[String]) -> Result<()> {
+/// Runs a folder of `tests/`. Builds the program, unless the arguments name another one.
+pub(crate) fn command(module: &str, arguments: &[String]) -> Result<()> {
     let workspace = Workspace::read()?;
-    let python = Python::ready(&workspace)?;
-    run_on_program(life(&workspace, &python)?, arguments)
-}
-
-/// Runs a test in Python that takes `--program`.
-pub(crate) fn run_on_program(mut test: Command, arguments: &[String]) -> Result<()> {
+    let mut test = test_module(&workspace, &Python::ready(&workspace)?, module)?;
     let needs_no_build = |word: &String| {
         word.starts_with("--program") || ["--help", "-h", "--list"].contains(&word.as_str())
     };
@@ -30,27 +25,25 @@ pub(crate) fn run_on_program(mut test: Command, arguments: &[String]) -> Result<
     run::run(test.args(arguments))
 }
 
-/// The steps of the suite: the tests of the judge, and the fixed seeds and stories. The program must be built.
-pub(crate) fn in_suite(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
+/// The tests of the judge, and the fixed seeds and stories.
+pub(crate) fn fixed(report: &Report, workspace: &Workspace) -> Result<()> {
+    let python = Python::ready(workspace)?;
+    report.step("build", build::program)?;
     let program = strongroom_tests::program()?;
     let mut tests = python.program("pytest");
     python::quietly(&mut tests)
         .arg(workspace.root().join("tests/life"))
         .env("STRONGROOM_BIN", &program);
-    report.go_on(report.tests_beside("judge of life", leave_no_files(workspace, &mut tests)));
-    let mut seeds = life(workspace, python)?;
-    // Shortening takes longer than the suite may.
+    report.go_on(report.tests("judge of life", leave_no_files(workspace, &mut tests)));
+    let mut seeds = test_module(workspace, &python, "life")?;
+    // Shortening takes many times as long.
     seeds.arg("--program").arg(program).arg("--no-shorten");
     seeds.args(["--steps", "40", "--jobs", "8", "--with-stories"]);
-    report.tests_beside("life", seeds.arg("--seeds").args(SEEDS))
-}
-
-fn life(workspace: &Workspace, python: &Python) -> Result<Command> {
-    test_module(workspace, python, "life")
+    report.tests("life", seeds.arg("--seeds").args(SEEDS))
 }
 
 /// A folder of `tests/` that starts servers in namespaces, and drops their packets. Its files go to `target/`.
-pub(crate) fn test_module(workspace: &Workspace, python: &Python, name: &str) -> Result<Command> {
+fn test_module(workspace: &Workspace, python: &Python, name: &str) -> Result<Command> {
     debian::program("nft", &["nftables"])?;
     let mut test = python.program("python");
     test.args(["-P", "-u", "-m", name, "--folder"])

@@ -5,6 +5,7 @@
 //! `target/`, nowhere else.
 
 mod bundle;
+mod changed;
 mod chart;
 mod clients;
 mod console;
@@ -14,14 +15,15 @@ mod faults;
 mod fips;
 mod full_disk;
 mod fuzz;
+mod gate;
 mod go;
-mod half_broken;
 mod install;
 mod life;
 mod many;
 mod migration;
 mod monitoring;
 mod mount;
+mod needs;
 mod npm;
 mod panics;
 mod parts;
@@ -37,7 +39,7 @@ mod sanitize;
 mod sign_in;
 mod soak;
 mod steps;
-mod suite;
+mod test_programs;
 mod test_run;
 mod times;
 mod training;
@@ -46,8 +48,11 @@ mod upgrade;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use parts::Part;
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use workspace::Workspace;
 use xtask_tools::{build, conda, debian, features, python, pytorch, run, workspace};
 
 #[derive(Parser)]
@@ -59,17 +64,26 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run everything that must pass before a merge, or the checks of one crate
+    /// `cargo dev`: build the program as the tests do, so that nothing is compiled twice, and run `strongroom dev`
+    #[command(disable_help_flag = true, hide = true)]
+    Dev {
+        #[arg(allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Run the gate that every change must pass, or the checks of one crate
     Test {
         /// A crate by its folder or its name, such as `erasure`
         #[arg(value_name = "CRATE")]
         package: Option<String>,
-        /// Also run what a commit hardly ever breaks, as before a release
+        /// Run all parts, which takes hours, as before a release
         #[arg(long, conflicts_with = "package")]
         all: bool,
         /// Run only this part of --all; may be repeated
         #[arg(long, value_name = "NAME", requires = "all")]
         part: Vec<Part>,
+        /// Run the gate, and the parts that guard the files which differ from this revision
+        #[arg(long, value_name = "REV", conflicts_with_all = ["package", "all"])]
+        changed: Option<String>,
     },
     /// Measure speed
     Bench {
@@ -117,7 +131,10 @@ enum Command {
         seconds: u64,
     },
     /// Fill small file systems with shards, delete most, and fill them again
-    FullDisk,
+    FullDisk {
+        #[arg(default_values = ["ext4", "xfs"])]
+        file_systems: Vec<full_disk::FileSystem>,
+    },
     /// Run the tests of `disk` and `storage-node` under a sanitizer of the compiler
     Sanitize {
         /// Kind of sanitizer
@@ -126,7 +143,7 @@ enum Command {
         #[arg(value_name = "CRATE")]
         package: Option<String>,
         /// A toolchain that has the sanitizer
-        #[arg(long, value_name = "NAME", default_value = "nightly")]
+        #[arg(long, value_name = "NAME", env = "RUSTUP_TOOLCHAIN")]
         toolchain: String,
     },
     /// Run servers of this build and of earlier ones as one cluster; builds the earlier ones from their commits
@@ -229,9 +246,24 @@ fn main() -> ExitCode {
 
 fn execute(command: Command) -> anyhow::Result<()> {
     match command {
-        Command::Test { package, all, part } => match package {
-            Some(package) => suite::one(&package),
-            None if !all => parts::run(&[Part::Suite]),
+        Command::Dev { arguments } => {
+            build::program()?;
+            let program = std::env::current_exe()?.with_file_name("strongroom");
+            Err(std::process::Command::new(program)
+                .arg("dev")
+                .args(arguments)
+                .exec()
+                .into())
+        }
+        Command::Test {
+            changed: Some(revision),
+            ..
+        } => parts::run(&changed::parts(Workspace::read()?.root(), &revision)?),
+        Command::Test {
+            package, all, part, ..
+        } => match package {
+            Some(package) => gate::one(&package),
+            None if !all => parts::run(&[Part::Gate]),
             None if part.is_empty() => parts::run(Part::all()),
             None => parts::run(&part),
         },
@@ -254,10 +286,10 @@ fn execute(command: Command) -> anyhow::Result<()> {
             objects,
             operations,
         ),
-        Command::Life { arguments } => life::command(&arguments),
-        Command::HalfBroken { arguments } => half_broken::command(&arguments),
+        Command::Life { arguments } => life::command("life", &arguments),
+        Command::HalfBroken { arguments } => life::command("half_broken", &arguments),
         Command::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
-        Command::FullDisk => full_disk::run(),
+        Command::FullDisk { file_systems } => full_disk::run(&file_systems),
         Command::Sanitize {
             what,
             package,
@@ -280,7 +312,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
         Command::Wheel => python_package::wheel(),
         Command::Deny => deny::everything(),
         Command::Corpus { out } => corpus::command(out),
-        Command::Train => suite::train(),
+        Command::Train => build::program().and_then(|()| training::run(&Workspace::read()?)),
     }
 }
 

@@ -1,22 +1,35 @@
-//! `cargo xtask test --all`: the suite, and everything else that guards something and can run unattended.
+//! `cargo xtask test --all`: the gate, and everything else that guards something and can run unattended.
 //!
-//! It has parts, so that they can run on several machines or days. Each is sized for less than an hour on two cores,
-//! with compiled dependencies. Most steps are commands of `cargo xtask`, written as a person types them, so a failed
-//! step can be repeated by its name. A test fails if a command is in no part and has no stated reason.
+//! It has parts, so that a change runs only [those that guard it](crate::changed). Most steps are commands of `cargo
+//! xtask`, written as a person types them, so a failed step can be repeated by its name. A test fails if a command is in
+//! no part and has no stated reason.
 
+use crate::needs::{IP, NPM, Need, Skip};
+use crate::python::{Python, pytest};
 use crate::run::cargo;
 use crate::steps::Report;
+use crate::test_programs::TestPrograms;
 use crate::workspace::Workspace;
-use crate::{Arguments, execute, features, suite};
+use crate::{Arguments, build, execute, features, gate, life};
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
+use strongroom_tests::Cluster;
 
 /// A part of `--all`.
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Part {
     /// What runs without --all
-    Suite,
-    /// More seeds and larger sizes of the suite's tests, and fuzzing
+    #[value(alias = "suite")]
+    Gate,
+    /// Real processes under kills, network cuts and full disks
+    System,
+    /// Lives of two sites with fixed seeds and stories, and four gray failures
+    Stories,
+    /// Imports, media, replication and record erasure, with boto3 and awscli
+    Datasets,
+    /// The mount, also with torchvision and transformers
+    Mount,
+    /// More seeds and larger sizes of the gate's tests, and fuzzing
     Seeds,
     /// Long tests of real processes under load and faults
     Faults,
@@ -28,7 +41,7 @@ pub(crate) enum Part {
     Clients,
     /// The console, monitoring, key services, migration, load balancers, the Helm chart, sign-in and transfers
     Services,
-    /// The Python package with the training frameworks, its wheel, the mount, and a training run
+    /// The Python package with the training frameworks, its wheel, and a training run
     Python,
     /// Rolling upgrades from earlier releases
     Upgrade,
@@ -42,14 +55,27 @@ pub(crate) enum Part {
     Bundle,
 }
 
-/// A long whole-system test that the suite leaves out because it is marked as ignored.
-const IGNORED_LONG: &str = "processes::from_disks::what_was_destroyed";
+/// Long whole-system tests, which run one after the other.
+const LONG: [&str; 6] = [
+    // 40 s of load to see whether memory grows, as in `cargo xtask soak mixed`.
+    "soak::",
+    // Faults of all kinds under load, as in `cargo xtask soak nemesis`.
+    "nemesis::",
+    "processes::week::",
+    "processes::disk_classes::",
+    "processes::linear::five_servers",
+    "processes::from_disks::what_was_destroyed",
+];
 
 enum Step {
     /// What follows `cargo xtask`.
-    Command(&'static str),
+    Command(&'static str, &'static [Need]),
     /// Steps that have no command. They report themselves.
-    Steps(fn(&Report, &Workspace) -> Result<()>),
+    Steps(
+        &'static str,
+        &'static [Need],
+        fn(&Report, &Workspace) -> Result<()>,
+    ),
 }
 
 impl Part {
@@ -59,67 +85,117 @@ impl Part {
     }
 
     fn steps(self) -> &'static [Step] {
+        use Need::{Advisories, Fuse, Micromamba, Namespaces, Root};
         use Step::{Command, Steps};
+        const EXT4: Need = Need::Program("mkfs.ext4", "e2fsprogs");
+        const XFS: Need = Need::Program("mkfs.xfs", "xfsprogs");
+        const SYSTEMD: Need = Need::Program("systemd-analyze", "systemd");
+        const SSH: Need = Need::Program("ssh-keygen", "openssh-client");
+        const CUTS: &[Need] = &[Namespaces, Fuse, IP, Need::Program("nft", "nftables")];
+        const FAULTS: &[Need] = &[Root, IP, EXT4];
         match self {
-            Self::Suite => &[Steps(suite::steps)],
+            Self::Gate => &[Steps("gate", &[], gate::steps)],
+            Self::System => &[
+                Steps("whole system", &[Root, IP, EXT4, SYSTEMD], system_tests),
+                Command("full-disk ext4", &[Root, EXT4]),
+                Command("full-disk xfs", &[Root, XFS]),
+            ],
+            Self::Stories => &[
+                Steps("life", CUTS, life::fixed),
+                Command(
+                    "half-broken --jobs 4 leader:volume-hangs leader:large-frames gateway:cut storage:cut",
+                    CUTS,
+                ),
+            ],
+            Self::Datasets => &[Steps("data sets", &[], data_sets)],
+            Self::Mount => &[Command("mount", &[Namespaces, Fuse, IP, Micromamba])],
             Self::Seeds => &[
-                Steps(more_seeds),
-                Steps(more_power_cuts),
-                Steps(many_gateways),
-                Command("soak disk --minutes 2"),
-                Command("soak listing --objects 50000"),
-                Command("fuzz --seconds 60"),
+                Steps("more seeds", &[], more_seeds),
+                Command("soak disk --minutes 2", &[]),
+                Command("soak listing --objects 50000", &[]),
+                Command("fuzz --seconds 60", &[Need::Program("c++", "g++")]),
             ],
             Self::Faults => &[
-                Steps(long_system_tests),
-                Command("soak kill --minutes 3"),
-                Command("soak metadata --minutes 4"),
-                Command("soak failover"),
-                Command("bench s3 --short"),
+                Steps("long whole-system tests", FAULTS, long_system_tests),
+                Command("soak kill --minutes 3", &[]),
+                Command("soak metadata --minutes 4", FAULTS),
+                Command("soak failover", &[]),
+                Command("bench s3 --short", &[]),
             ],
-            Self::HalfBroken => &[Command("half-broken"), Command("half-broken --overload 10")],
-            Self::Life => &[Command("life --expected"), Command("life --minutes 50")],
-            Self::Clients => &[Command("clients"), Command("programs")],
+            Self::HalfBroken => &[
+                Command("half-broken", CUTS),
+                Command("half-broken --overload 10", CUTS),
+            ],
+            Self::Life => &[
+                Command("life --expected", CUTS),
+                Command("life --minutes 50", CUTS),
+            ],
+            Self::Clients => &[
+                Command("clients", &[NPM, Micromamba]),
+                Command("programs", &[Micromamba]),
+            ],
             Self::Services => &[
-                Command("console"),
-                Command("monitoring"),
-                Command("root-keys"),
-                Command("migration"),
-                Command("proxies"),
-                Command("chart"),
-                Command("sign-in"),
-                Command("transfers"),
+                Command("console", &[NPM]),
+                Command("monitoring", &[NPM]),
+                Command("root-keys", &[Micromamba]),
+                Command("migration", &[Micromamba]),
+                Command("proxies", &[]),
+                Command("chart", &[Root, Micromamba]),
+                Command("sign-in", &[Root, Micromamba]),
+                Command("transfers", &[Root, IP]),
             ],
             Self::Python => &[
-                Command("python"),
-                Command("wheel"),
-                Command("mount"),
-                Command("train"),
+                Command("python", &[Micromamba]),
+                Command("wheel", &[Micromamba]),
+                Command("train", &[Micromamba]),
             ],
-            Self::Upgrade => &[Command("upgrade")],
+            Self::Upgrade => &[Command("upgrade", &[])],
             Self::Builds => &[
-                Command("deny"),
-                Command("fips"),
-                Command("install"),
-                Command("sanitize address"),
+                Command("deny", &[Advisories]),
+                Command("fips", &[]),
+                Command("install", &[]),
+                Command("sanitize address", &[]),
             ],
-            Self::Fleet => &[Command("bench fleet")],
-            Self::Release => &[Command("release")],
-            Self::Bundle => &[Command("bundle --check")],
+            Self::Fleet => &[Command("bench fleet", &[])],
+            Self::Release => &[Command("release", &[])],
+            Self::Bundle => &[
+                Steps("signature", &[SSH], signature),
+                Command("bundle --check", &[Root, SSH, Micromamba]),
+            ],
         }
+    }
+
+    /// The steps that this machine cannot run.
+    fn skips(self) -> impl Iterator<Item = Skip> {
+        let steps = self.steps().iter().map(|step| match step {
+            Step::Command(name, needs) | Step::Steps(name, needs, _) => (*name, *needs),
+        });
+        let inner = if self == Self::Gate { gate::NEEDS } else { &[] };
+        let steps = steps.chain(inner.iter().copied());
+        steps.filter_map(|(name, needs)| Skip::of(name, needs))
     }
 }
 
 /// Runs parts, and writes the times of their steps and tests. Later steps run after a failure, and the error names all
-/// failed steps.
+/// failed steps. Where the variable `CI` is set, a skipped step has failed.
 pub(crate) fn run(parts: &[Part]) -> Result<()> {
+    let names = parts.iter().filter_map(Part::to_possible_value);
+    let names: Vec<_> = names.map(|name| name.get_name().to_owned()).collect();
+    eprintln!("parts: {}", names.join(", "));
+    let report = Report::begin_without(parts.iter().flat_map(|part| part.skips()).collect());
+    if std::env::var_os("CI").is_some() {
+        report.fail_skips();
+    }
     let workspace = Workspace::read()?;
-    let report = Report::begin();
     for step in parts.iter().flat_map(|part| part.steps()) {
-        report.go_on(match step {
-            Step::Command(line) => report.step(line, || execute(parsed(line)?.command)),
-            Step::Steps(steps) => steps(&report, &workspace),
-        });
+        match step {
+            Step::Command(line, _) => report.unless_skipped(line, |line| {
+                report.step(line, || execute(parsed(line)?.command))
+            }),
+            Step::Steps(name, _, steps) => {
+                report.unless_skipped(name, |_| steps(&report, &workspace))
+            }
+        }
     }
     let file = workspace.target().join("times.tsv");
     report.go_on(report.write_times(&file));
@@ -136,35 +212,61 @@ fn parsed(line: &str) -> Result<Arguments> {
     Ok(Arguments::try_parse_from(words)?)
 }
 
-/// The planted bugs test the simulation, not the product.
+fn system_tests(report: &Report, _: &Workspace) -> Result<()> {
+    // It measures how long thousands of clients wait, so it runs alone.
+    const ALONE: &str = "pressure::";
+    let tests = report.step("build", TestPrograms::of_system)?;
+    let apart = LONG.into_iter().chain([ALONE, "processes::upgrade::"]);
+    let mut arguments = Vec::from_iter(apart.flat_map(|tests| ["--skip", tests]));
+    arguments.push("--test-threads=4");
+    report.go_on(report.tests("whole system", &mut tests.system(&arguments)));
+    report.tests("many clients", &mut tests.system(&[ALONE]))
+}
+
+fn long_system_tests(report: &Report, _: &Workspace) -> Result<()> {
+    let mut tests = report.step("build", TestPrograms::of_system)?.system(&LONG);
+    report.tests(
+        "long whole-system tests",
+        tests.args(["--test-threads=1", "--include-ignored"]),
+    )
+}
+
+fn data_sets(report: &Report, workspace: &Workspace) -> Result<()> {
+    let python = Python::ready(workspace)?;
+    report.step("build", build::program)?;
+    let mut cluster = Cluster::start("data-sets")?;
+    let mut tests = pytest(&python, &cluster, "");
+    tests.env("STRONGROOM_BIN", strongroom_tests::program()?);
+    report.go_on(report.tests("data sets", &mut tests));
+    cluster.stop().map(drop)
+}
+
 fn more_seeds(report: &Report, _: &Workspace) -> Result<()> {
-    let mut tests = cargo("test");
-    features::select(&mut tests, &[suite::SIMULATION]).args(["--test", "it", "--"]);
-    report.tests("planted bugs, more seeds", tests.args(suite::MORE_SEEDS))
+    let tests = |package, arguments: &[&str]| {
+        let mut tests = cargo("test");
+        features::select(&mut tests, &[package])
+            .args(["--test", "it", "--"])
+            .args(arguments);
+        tests
+    };
+    report.go_on(report.tests(
+        "planted bugs, more seeds",
+        &mut tests("strongroom-sim", &["--ignored"]),
+    ));
+    let mut cuts = tests("strongroom-storage-node", &["power::"]);
+    // After the seeds that `soak disk` begins with.
+    cuts.envs([("STRONGROOM_SEED", "100"), ("STRONGROOM_SEEDS", "200")]);
+    report.go_on(report.tests("power cuts, more seeds", &mut cuts));
+    report.tests(
+        "64 gateways",
+        &mut tests("strongroom-storage-node", &["--ignored", "many_callers::"]),
+    )
 }
 
-/// Continues after the seeds that `soak disk` begins with.
-fn more_power_cuts(report: &Report, _: &Workspace) -> Result<()> {
+fn signature(report: &Report, _: &Workspace) -> Result<()> {
     let mut tests = cargo("test");
-    features::select(&mut tests, &["strongroom-storage-node"])
-        .args(["--test", "it", "power::"])
-        .envs([("STRONGROOM_SEED", "100"), ("STRONGROOM_SEEDS", "200")]);
-    report.tests("power cuts, more seeds", &mut tests)
-}
-
-/// The suite runs the same test with six gateways.
-fn many_gateways(report: &Report, _: &Workspace) -> Result<()> {
-    let mut tests = cargo("test");
-    features::select(&mut tests, &["strongroom-storage-node"]).args(["--test", "it", "--"]);
-    report.tests("64 gateways", tests.args(["--ignored", "many_callers::"]))
-}
-
-fn long_system_tests(report: &Report, workspace: &Workspace) -> Result<()> {
-    let built = report.step("build the program", || suite::SystemTests::build(workspace))?;
-    let mut tests = built.command();
-    tests.args(["--test-threads=1", "--include-ignored"]);
-    tests.args(suite::LONG).arg(IGNORED_LONG);
-    report.tests("long whole-system tests", &mut tests)
+    features::select(&mut tests, &["xtask"]).args(["--", "--ignored", "bundle::"]);
+    report.tests("signature", &mut tests)
 }
 
 #[cfg(test)]
@@ -178,7 +280,7 @@ mod tests {
     /// The commands that no part names, and why.
     const NOT_NAMED: &[(&str, &str)] = &[
         ("test", "It runs the parts."),
-        ("full-disk", "It is a step of the suite."),
+        ("dev", "It is `cargo dev`."),
         ("corpus", "It guards nothing, and `train` runs it."),
         (
             "soak mixed",
@@ -218,8 +320,8 @@ mod tests {
     fn lines() -> impl Iterator<Item = &'static str> {
         let steps = Part::all().iter().flat_map(|part| part.steps());
         steps.filter_map(|step| match step {
-            Step::Command(line) => Some(*line),
-            Step::Steps(_) => None,
+            Step::Command(line, _) => Some(*line),
+            Step::Steps(..) => None,
         })
     }
 

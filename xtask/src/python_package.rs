@@ -1,12 +1,10 @@
 //! Tests of the Python package in `python/`.
 //!
 //! Most need only botocore and run in `cargo xtask test`. Those in `python/tests/extras/` need PyTorch and more, which
-//! come from conda-forge. Their core runs in `cargo xtask test`
-//! too. All of them run with `cargo xtask python`, on the installed package. `cargo xtask wheel` installs it in the ways
-//! that the manual names, and runs the manual.
+//! come from conda-forge. They run with `cargo xtask python`, on the installed package. `cargo xtask wheel` installs it
+//! in the ways that the manual names, and runs the manual.
 
 use crate::python::{self, Python};
-use crate::steps::Report;
 use crate::workspace::Workspace;
 use crate::{build, conda, pytorch, run, test_run};
 use anyhow::{Context, Result, ensure};
@@ -14,28 +12,6 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 use strongroom_tests::Cluster;
-
-/// The files in `extras/` that guard the promises of checkpoints and of the loader.
-const CORE_TESTS: [&str; 11] = [
-    "test_changing_runs.py",
-    "test_checkpoint.py",
-    "test_checkpoint_copies.py",
-    "test_checkpoint_integrity.py",
-    "test_checkpoint_property.py",
-    "test_checkpoint_tensors.py",
-    "test_collation.py",
-    "test_erased_samples.py",
-    "test_loader.py",
-    "test_replicas.py",
-    "test_torch.py",
-];
-
-/// Leaves out further cases of the same promises that start new processes. Each process imports PyTorch for seconds.
-const CORE_CASES: &str = "not (sent_to_the_process_of_async_save or older_than_the_process_group \
-                          or (rank_that_is_killed and 0-http) or (workers_do_not_matter and spawn))";
-
-/// How many of the random runs of `test_checkpoint_property.py` belong to the core.
-const CORE_EXAMPLES: &str = "12";
 
 /// The tests that need no PyTorch.
 pub(crate) fn quick(workspace: &Workspace, python: &Python, cluster: &Cluster) -> Command {
@@ -49,20 +25,6 @@ pub(crate) fn quick(workspace: &Workspace, python: &Python, cluster: &Cluster) -
         .arg(package.join("tests"))
         .env("PYTHONPATH", package.join("src"));
     tests
-}
-
-/// The step of the suite that tests checkpoints and the loader, in the environment of [`pytorch::torch_environment`]. The
-/// program must be built. The step shows its output at the end, so it can run beside others.
-pub(crate) fn torch_core(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
-    let mut cluster = Cluster::start("pytorch")?;
-    let mut tests = python.program_on("pytest", &cluster);
-    python::quietly(&mut tests)
-        .args(CORE_TESTS.map(|file| python.script("extras").join(file)))
-        .args(["-k", CORE_CASES])
-        .env("STRONGROOM_EXAMPLES", CORE_EXAMPLES)
-        .env("PYTHONPATH", workspace.root().join("python/src"));
-    let outcome = report.tests_beside("PyTorch", &mut tests);
-    outcome.and(cluster.stop().map(drop))
 }
 
 /// Runs the tests in `extras/`, and those in `tools/`, which write each format with the tool of its makers.

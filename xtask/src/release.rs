@@ -86,16 +86,16 @@ impl Compiler {
         })
     }
 
-    /// Makes a release build with further flags. Returns the program.
+    /// Builds with the profile `dist` and further flags. Returns the program.
     fn build(&self, target: &Path, flags: &[&str]) -> Result<PathBuf> {
         let flags = format!("build.rustflags={}", serde_json::to_string(flags)?);
         run(cargo("build")
-            .args(["--release", "--locked", "--package", "strongroom"])
+            .args(["--profile=dist", "--locked", "--package", "strongroom"])
             // With `--target`, the flags do not apply to build scripts.
             .args(["--target", &self.host, "--config", &flags])
             .arg("--target-dir")
             .arg(target))?;
-        Ok(target.join(&self.host).join("release/strongroom"))
+        Ok(target.join(&self.host).join("dist/strongroom"))
     }
 }
 

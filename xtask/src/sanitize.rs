@@ -64,7 +64,7 @@ pub(crate) fn run(sanitizer: Sanitizer, crate_name: Option<&str>, toolchain: &st
     // With an explicit target, build scripts and macros are not instrumented.
     let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     let mut tests = Command::new("rustup");
-    tests.args(["run", toolchain, "cargo", "test", "--ignore-rust-version"]);
+    tests.args(["run", toolchain, "cargo", "test"]);
     tests.args([
         "--no-fail-fast",
         "--lib",

@@ -1,5 +1,6 @@
 //! The steps of a run: their times, their counts of tests, and their failures.
 
+use crate::needs::Skip;
 use crate::test_run::{Counts, Output, count};
 use crate::times::{self, TestTimes};
 use anyhow::{Context, Result, ensure};
@@ -21,6 +22,7 @@ pub(crate) struct Report {
     steps: Mutex<Vec<Step>>,
     /// The errors after which the run went on.
     failures: Mutex<Vec<anyhow::Error>>,
+    skips: Vec<Skip>,
 }
 
 /// What has ended.
@@ -65,10 +67,36 @@ impl Moment {
 impl Report {
     /// A report of a run that begins now.
     pub(crate) fn begin() -> Self {
+        Self::begin_without(Vec::new())
+    }
+
+    /// The same for a run that leaves out some steps. They are named now, and at the end.
+    pub(crate) fn begin_without(skips: Vec<Skip>) -> Self {
+        for skip in &skips {
+            eprintln!("{skip}");
+        }
         Self {
             started: Moment::now(),
             steps: Mutex::default(),
             failures: Mutex::default(),
+            skips,
+        }
+    }
+
+    /// Counts the skipped steps as failed.
+    pub(crate) fn fail_skips(&self) {
+        let errors = self.skips.iter().map(|skip| anyhow::anyhow!("{skip}"));
+        self.failures.lock().extend(errors);
+    }
+
+    /// Calls a step with its name, and goes on.
+    pub(crate) fn unless_skipped(
+        &self,
+        name: &'static str,
+        step: impl FnOnce(&'static str) -> Result<()>,
+    ) {
+        if self.skips.iter().all(|skip| skip.step != name) {
+            self.go_on(step(name));
         }
     }
 
@@ -129,17 +157,21 @@ impl Report {
 
     /// Runs tests, and records their time and counts.
     pub(crate) fn tests(&self, name: &'static str, command: &mut Command) -> Result<()> {
-        self.counted(name, command, Output::AsItComes)
+        self.counted(name, std::slice::from_mut(command), Output::AsItComes)
     }
 
-    /// The same beside others: the output is shown at the end.
-    pub(crate) fn tests_beside(&self, name: &'static str, command: &mut Command) -> Result<()> {
-        self.counted(name, command, Output::AtTheEnd)
+    /// The same for commands that run in turn, beside other steps. The output of each is shown when it ends.
+    pub(crate) fn tests_beside(
+        &self,
+        name: &'static str,
+        commands: impl IntoIterator<Item = Command>,
+    ) -> Result<()> {
+        self.counted(name, &mut Vec::from_iter(commands), Output::AtTheEnd)
     }
 
-    fn counted(&self, name: &'static str, command: &mut Command, output: Output) -> Result<()> {
+    fn counted(&self, name: &'static str, commands: &mut [Command], output: Output) -> Result<()> {
         self.timed(name, || {
-            let (counts, outcome) = count(command, output);
+            let (counts, outcome) = count(commands, output);
             (Some(counts), outcome)
         })
     }
@@ -202,13 +234,16 @@ impl fmt::Display for Report {
                 writeln!(out, "{}: {passed} passed, {failed} failed", step.name)?;
             }
         }
-        Ok(())
+        self.skips
+            .iter()
+            .try_for_each(|skip| writeln!(out, "{skip}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::needs::Need;
     use anyhow::bail;
 
     /// Steps run after others have failed or panicked, and the run then fails with the name of each failed step.
@@ -227,6 +262,57 @@ mod tests {
         let report = Report::begin();
         report.go_on(report.step("green", || Ok(())));
         assert!(report.end(Ok(())).is_ok());
+    }
+
+    #[test]
+    fn a_skip_names_what_is_missing_and_can_fail_the_run() {
+        let (present, absent) = (
+            Need::Program("sh", "dash"),
+            Need::Program("absent", "its-package"),
+        );
+        let run = || {
+            let skips = [
+                Skip::of("ready", &[present]),
+                Skip::of("needy", &[present, absent]),
+            ];
+            let report = Report::begin_without(skips.into_iter().flatten().collect());
+            report.unless_skipped("ready", |name| report.step(name, || Ok(())));
+            report.unless_skipped("needy", |_| bail!("it ran"));
+            report
+        };
+        let line = "skipped: `needy` needs `absent` (apt install its-package)";
+        let (lenient, strict) = (run(), run());
+        let text = lenient.to_string();
+        assert!(
+            text.contains("\nready ") && text.trim().ends_with(line),
+            "{text}"
+        );
+        lenient.end(Ok(())).unwrap();
+        strict.fail_skips();
+        assert!(strict.end(Ok(())).unwrap_err().to_string().ends_with(line));
+    }
+
+    /// A crate may have no tests. A failed program fails the step, and the later ones still run.
+    #[test]
+    fn the_programs_of_a_step_count_together() {
+        let passing = || {
+            let mut echo = Command::new("echo");
+            echo.arg("test result: ok. 2 passed");
+            echo
+        };
+        let report = Report::begin();
+        assert!(
+            report
+                .tests_beside("green", [Command::new("true"), passing()])
+                .is_ok()
+        );
+        assert!(
+            report
+                .tests_beside("red", [passing(), Command::new("false"), passing()])
+                .is_err()
+        );
+        assert!(report.tests_beside("empty", []).is_err());
+        assert!(report.to_string().contains("red: 4 passed"));
     }
 
     /// The time of each test is kept under the step that has run it, and the slowest test is printed first.

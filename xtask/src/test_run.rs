@@ -3,14 +3,14 @@
 use crate::panics::Panics;
 use crate::run::{command_line, print_command};
 use crate::times::TestTimes;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};
 use std::thread;
 
 /// Runs tests, shows their output, and counts the results.
 pub(crate) fn run_counted(command: &mut Command) -> (Counts, Result<()>) {
-    count(command, Output::AsItComes)
+    count(std::slice::from_mut(command), Output::AsItComes)
 }
 
 /// When the output of tests is shown.
@@ -21,29 +21,34 @@ pub(crate) enum Output {
     AtTheEnd,
 }
 
-/// The same, with a choice of when the output is shown.
-pub(crate) fn count(command: &mut Command, output: Output) -> (Counts, Result<()>) {
-    print_command(command);
-    let (seen, has_passed) = match piped(command, output) {
-        Ok(ended) => ended,
-        Err(error) => return (Counts::default(), Err(error)),
-    };
+/// The same for several commands in turn, with a choice of when their output is shown.
+pub(crate) fn count(commands: &mut [Command], output: Output) -> (Counts, Result<()>) {
     let mut counts = Counts::default();
+    let errors = commands
+        .iter_mut()
+        .filter_map(|command| count_into(&mut counts, command, output).err());
+    let errors: Vec<_> = errors.map(|error| format!("{error:#}")).collect();
+    let outcome = if !errors.is_empty() {
+        Err(anyhow::anyhow!(errors.join("\n")))
+    } else if counts.passed == 0 {
+        Err(anyhow::anyhow!("it ran no test"))
+    } else {
+        Ok(())
+    };
+    (counts, outcome)
+}
+
+fn count_into(counts: &mut Counts, command: &mut Command, output: Output) -> Result<()> {
+    print_command(command);
+    let (seen, has_passed) = piped(command, output)?;
     let mut panics = String::new();
     for stream in seen {
         counts.add(stream.counts);
         panics += &stream.panics.quoted();
         stream.times.record();
     }
-    let command = command_line(command);
-    let outcome = if !has_passed {
-        Err(anyhow::anyhow!("{command} failed{panics}"))
-    } else if counts.passed == 0 {
-        Err(anyhow::anyhow!("{command} ran no test"))
-    } else {
-        Ok(())
-    };
-    (counts, outcome)
+    ensure!(has_passed, "{} failed{panics}", command_line(command));
+    Ok(())
 }
 
 /// What tests have said on one stream.
@@ -113,10 +118,9 @@ impl Counts {
         self.failed += other.failed;
     }
 
-    /// Reads the summary lines of cargo test, nextest and pytest. Other lines count nothing.
+    /// Reads the summary lines of cargo test and pytest. Other lines count nothing.
     fn in_line(line: &str) -> Self {
         let summary = line.starts_with("test result: ")
-            || (line.trim_start().starts_with("Summary [") && line.contains(" run: "))
             || (line.starts_with("==") && line.contains(" in "))
             || is_quiet_pytest(line);
         if !summary {
@@ -166,7 +170,7 @@ mod tests {
         assert!(error.ends_with("a.rs:1:2:\n    too slow"), "{error}");
     }
 
-    /// The summaries of all three runners are counted, and nothing else.
+    /// The summaries of both runners are counted, and nothing else.
     #[test]
     fn summaries_are_counted() {
         for (line, passed, failed) in [
@@ -177,12 +181,7 @@ mod tests {
             ),
             ("test result: FAILED. 3 passed; 2 failed; 0 ignored", 3, 2),
             (
-                "     Summary [   1.234s] 17 tests run: 15 passed (1 slow), 2 failed, 3 skipped",
-                15,
-                2,
-            ),
-            (
-                "\u{1b}[32;1m     Summary\u{1b}[0m [   0.01s] \u{1b}[1m1\u{1b}[0m test run: \u{1b}[1m1\u{1b}[0m passed",
+                "test result: \u{1b}[32mok\u{1b}[0m. \u{1b}[1m1\u{1b}[0m passed",
                 1,
                 0,
             ),

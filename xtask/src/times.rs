@@ -24,7 +24,7 @@ impl TestTimes {
     /// durations is only for this record.
     pub(crate) fn read(&mut self, line: &str) -> bool {
         let listed = of_pytest(line);
-        if let Some((name, seconds)) = listed.or_else(|| of_nextest(line).or(of_libtest(line)))
+        if let Some((name, seconds)) = listed.or_else(|| of_libtest(line))
             && let Some(time) = seconds.trim().parse().ok().and_then(duration)
         {
             // Pytest lists the setup, the call and the teardown of a test.
@@ -75,16 +75,6 @@ fn duration(seconds: f64) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// `PASS [   1.234s] ( 7/90) crate::it module::name`
-fn of_nextest(line: &str) -> Option<(&str, &str)> {
-    let (status, rest) = line.trim_start().split_once(" [")?;
-    let (seconds, rest) = rest.split_once("s] ")?;
-    let name = rest.split_once(") ").map_or(rest, |(_, name)| name);
-    ["PASS", "LEAK", "FAIL"]
-        .contains(&status)
-        .then_some((name, seconds))
-}
-
 /// `test module::name ... ok <1.234s>`
 fn of_libtest(line: &str) -> Option<(&str, &str)> {
     let (name, outcome) = line.strip_prefix("test ")?.split_once(" ... ")?;
@@ -103,14 +93,11 @@ fn of_pytest(line: &str) -> Option<(&str, &str)> {
 mod tests {
     use super::*;
 
-    /// The times of all three runners are read, and only pytest's list is hidden.
+    /// The times of both runners are read, and only pytest's list is hidden.
     #[test]
     fn times_of_tests_are_read() {
         let mut times = TestTimes::default();
         for (line, is_shown) in [
-            ("        PASS [   1.250s] (  7/900) disk::it a::b", true),
-            ("        SLOW [> 60.000s] (───────) disk::it a::slow", true),
-            ("        FAIL [   0.500s] disk c", true),
             ("test kill::d ... ok <12.000s>", true),
             ("test kill::e ... ignored", true),
             ("1.50s call     test_f.py::test_g[http-5 s]", false),
@@ -120,12 +107,7 @@ mod tests {
             assert_eq!(times.read(line), is_shown, "{line}");
         }
         let read: Vec<_> = times.iter().map(|(n, t)| (n, t.as_millis())).collect();
-        let expected = [
-            ("disk c", 500),
-            ("disk::it a::b", 1250),
-            ("kill::d", 12_000),
-            ("test_f.py::test_g[http-5 s]", 1750),
-        ];
+        let expected = [("kill::d", 12_000), ("test_f.py::test_g[http-5 s]", 1750)];
         assert_eq!(read, expected);
     }
 

@@ -4,7 +4,6 @@
 
 use crate::python::{self, Python};
 use crate::run::{cargo, run};
-use crate::steps::Report;
 use crate::test_run::run_counted;
 use crate::workspace::Workspace;
 use crate::{build, features};
@@ -14,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Earlier builds. Each is upgraded to this build while it serves.
-const EARLIER: [&str; 4] = [
+const EARLIER: [&str; 5] = [
     // The last build that knows only feature level 1. Its formats differ most from this build's.
     "3cfde5608ae29609ed89ef9cb7d2f90031e687d4",
     // Version 0.1.0, of level 6.
@@ -23,11 +22,12 @@ const EARLIER: [&str; 4] = [
     "d67501b3671b096582ace1d35d7b5fec8356fc76",
     // Version 0.3.0, of level 8.
     "f8b42e9d16abeecbd82a0fd539b6629f07232e3e",
+    // Version 0.4.0, of level 9.
+    "1439f4bd33512ac8c0e2a62a04c95e30bffaa3c4",
 ];
 
-/// The step of the suite that opens and restores the clusters in `tests/stored/`. The program must be built. The step
-/// mostly waits for servers, and shows its output at the end, so it can run beside others.
-pub(crate) fn stored(report: &Report, workspace: &Workspace, python: &Python) -> Result<()> {
+/// The tests that open and restore the clusters in `tests/stored/`. The program must be built.
+pub(crate) fn stored(workspace: &Workspace, python: &Python) -> Result<Command> {
     let mut tests = python.program("pytest");
     python::quietly(&mut tests)
         .arg(workspace.root().join("tests/stored"))
@@ -36,7 +36,7 @@ pub(crate) fn stored(report: &Report, workspace: &Workspace, python: &Python) ->
         .arg(workspace.target().join("stored"))
         .env("STRONGROOM_BIN", strongroom_tests::program()?)
         .env("PYTHONDONTWRITEBYTECODE", "1");
-    report.tests_beside("stored clusters", &mut tests)
+    Ok(tests)
 }
 
 /// Runs the rolling upgrades. The error names every earlier build from which one has failed.
@@ -82,6 +82,8 @@ fn program(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
 
     let mut build = cargo("build");
     features::select(&mut build, &["strongroom"])
+        // Releases up to 0.4.0 use an s3s that declares Rust 1.96, and builds on 1.95.
+        .arg("--ignore-rust-version")
         .args(["--bins", "--examples", "--manifest-path"])
         .arg(&manifest)
         .current_dir(workspace.root())

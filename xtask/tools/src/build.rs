@@ -4,7 +4,7 @@ use crate::run::cargo;
 use crate::{features, run};
 use anyhow::Result;
 
-/// What is built and tested. Clippy alone checks the excluded benchmarks: `cargo xtask bench` builds them, in release mode.
+/// What is built and tested. Clippy alone checks the excluded benchmarks: `cargo xtask bench` builds them.
 pub const BUILT: [&str; 5] = [
     "--workspace",
     "--exclude",
@@ -14,7 +14,7 @@ pub const BUILT: [&str; 5] = [
 ];
 
 /// The programs that tests start.
-pub const PROGRAMS: [&str; 6] = [
+const PROGRAMS: [&str; 6] = [
     "--bin",
     "strongroom",
     "--example",

@@ -7,16 +7,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Where a program is. If it is missing, its packages are installed, which needs root.
+/// Where a program is.
+pub fn find(name: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
+    folders
+        .map(|folder| folder.join(name))
+        .find(|place| place.is_file())
+}
+
+/// The same, but the packages of a missing program are installed, which needs root. The gate never calls this.
 pub fn program(name: &str, packages: &[&str]) -> Result<PathBuf> {
-    let find = || {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
-        folders
-            .map(|folder| folder.join(name))
-            .find(|place| place.is_file())
-    };
-    if let Some(found) = find() {
+    if let Some(found) = find(name) {
         return Ok(found);
     }
     let install = [&["install", "--yes", "--no-install-recommends"], packages].concat();
@@ -28,7 +30,7 @@ pub fn program(name: &str, packages: &[&str]) -> Result<PathBuf> {
         let errors = String::from_utf8_lossy(&done.stderr);
         ensure!(done.status.success(), "{name} is missing: {errors}");
     }
-    find().with_context(|| format!("{packages:?} have no {name}"))
+    find(name).with_context(|| format!("{packages:?} have no {name}"))
 }
 
 /// Downloads packages and unpacks them into `folder/unpacked`, unless they are there. Returns that folder, which then has

@@ -3,23 +3,13 @@
 use crate::python::Python;
 use crate::workspace::Workspace;
 use crate::{conda, run};
-use anyhow::{Context, Result};
-
-const PYTHON: &str = "python=3.12";
-const PYTORCH: &str = "pytorch-cpu=2.13";
-const TORCHDATA: &str = "torchdata=0.11";
-const HYPOTHESIS: &str = "hypothesis=6.170";
-
-/// Everything that the suite's tests of checkpoints and of the loader import.
-const CORE: [&str; 7] = [
-    PYTHON, PYTORCH, TORCHDATA, HYPOTHESIS, "botocore", "numpy", "pytest",
-];
+use anyhow::Result;
 
 /// Everything that the tests in `python/tests/extras/` and `examples/training/` import.
 pub const EXTRAS: [&str; 15] = [
-    PYTHON,
+    "python=3.12",
     "pip",
-    PYTORCH,
+    "pytorch-cpu=2.13",
     // MosaicML Streaming imports it.
     "torchvision",
     // Without a version, an old one without pins of botocore is chosen.
@@ -27,23 +17,15 @@ pub const EXTRAS: [&str; 15] = [
     "pandas",
     "pyarrow",
     "datasets=5",
-    TORCHDATA,
+    "torchdata=0.11",
     "lightning=2.6",
     "accelerate=1.13",
     "transformers=5.17",
-    HYPOTHESIS,
+    "hypothesis=6.170",
     // For bsdtar.
     "libarchive=3.8",
     "pytest",
 ];
-
-/// Installs what the suite needs. It compiles nothing, so it can run beside the build.
-pub fn torch_environment(workspace: &Workspace) -> Result<Python> {
-    let environment = conda::environment(workspace.target(), "pytorch", &CORE)
-        .context("installing PyTorch for the tests of checkpoints and of the loader")?;
-    let tests = workspace.root().join("python/tests");
-    Ok(Python::existing(environment, tests))
-}
 
 /// Installs the package in `python/` as users do, with PyTorch.
 pub fn installed(workspace: &Workspace) -> Result<Python> {

@@ -3,14 +3,14 @@
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 
-/// `cargo VERB --ignore-rust-version`, because s3s declares a newer Rust version than it needs.
+/// `cargo VERB`, with the cargo that has started this program.
 pub fn cargo(verb: &str) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(verb.split(' ')).arg("--ignore-rust-version");
+    command.arg(verb);
     // Cargo has set these for this program. The build script of `ring` reads such variables, so with them `ring` and
     // whatever uses it would be compiled anew after each `cargo build`.
     for (name, _) in std::env::vars_os() {
@@ -95,8 +95,17 @@ pub fn run_quietly(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Runs a `cargo` command that builds one program with tests, and returns its path.
-pub fn built(cargo: &mut Command) -> Result<PathBuf> {
+/// A program with tests.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct BuiltTests {
+    /// That of its crate.
+    pub folder: PathBuf,
+    pub name: String,
+    pub program: PathBuf,
+}
+
+/// Runs a `cargo` command that builds programs with tests, and returns them.
+pub fn built(cargo: &mut Command) -> Result<Vec<BuiltTests>> {
     print_command(cargo);
     let done = cargo
         .arg("--message-format=json-render-diagnostics")
@@ -110,13 +119,22 @@ pub fn built(cargo: &mut Command) -> Result<PathBuf> {
         done.status
     );
     let messages = serde_json::Deserializer::from_slice(&done.stdout).into_iter::<Value>();
-    let mut tests = messages
+    let mut tests: Vec<_> = messages
         .map_while(Result::ok)
         .filter(|message| message["profile"]["test"] == true)
-        .filter_map(|message| Some(message["executable"].as_str()?.into()));
-    tests
-        .next()
-        .with_context(|| format!("{} built no test", command_line(cargo)))
+        .filter_map(|message| {
+            Some(BuiltTests {
+                folder: Path::new(message["manifest_path"].as_str()?)
+                    .parent()?
+                    .into(),
+                name: message["target"]["name"].as_str()?.into(),
+                program: message["executable"].as_str()?.into(),
+            })
+        })
+        .collect();
+    ensure!(!tests.is_empty(), "{} built no test", command_line(cargo));
+    tests.sort();
+    Ok(tests)
 }
 
 pub fn print_command(command: &Command) {
@@ -165,11 +183,14 @@ mod tests {
     #[test]
     fn programs_with_tests_are_found() {
         let messages = r#"echo '{"reason":"compiler-artifact","profile":{"test":false},"executable":null}
-            {"reason":"compiler-artifact","profile":{"test":false},"executable":"/target/program"}
-            {"reason":"compiler-artifact","profile":{"test":true},"executable":"/target/tests"}
+            {"reason":"compiler-artifact","profile":{"test":false},"executable":"/target/program",
+                "manifest_path":"/crate/Cargo.toml","target":{"name":"program"}}
+            {"reason":"compiler-artifact","profile":{"test":true},"executable":"/target/tests",
+                "manifest_path":"/crate/Cargo.toml","target":{"name":"it"}}
             {"reason":"build-finished","success":true}'"#;
-        let path = built(Command::new("sh").args(["-c", messages])).unwrap();
-        assert_eq!(path, PathBuf::from("/target/tests"));
+        let tests = built(Command::new("sh").args(["-c", messages])).unwrap();
+        let paths = Vec::from_iter(tests.iter().map(|it| [&*it.folder, &*it.program]));
+        assert_eq!(paths, [["/crate", "/target/tests"].map(Path::new)]);
         let none = built(Command::new("sh").args(["-c", "echo '{}'"]));
         assert!(none.is_err());
     }

@@ -187,6 +187,7 @@ fn cut_everywhere<'c>(
 /// Method: see above. After each system call, all that is not synced is lost, or is kept, or is mixed. The same trace
 /// without the syncs of tables must fail.
 #[test]
+#[ignore = "needs strace; `cargo xtask test` runs it"]
 fn a_power_cut_leaves_the_rows_of_a_whole_batch() {
     if let Some(root) = std::env::var_os(CHILD) {
         return use_a_store(Path::new(&root));

@@ -39,7 +39,10 @@ pub(super) fn record(test: &str, variable: &str, root: &Path) -> Vec<(PathBuf, C
         .args(["-e", &format!("trace={CALLS}"), "-o"])
         .arg(&log);
     strace.arg(std::env::current_exe().unwrap());
-    let run = strace.args(["--exact", test]).env(variable, root).output();
+    let run = strace
+        .args(["--ignored", "--exact", test])
+        .env(variable, root)
+        .output();
     let run = run.expect("this test needs the program strace");
     assert!(run.status.success(), "{run:?}");
     let (mut changes, mut unfinished) = (Vec::new(), HashMap::new());
