@@ -21,7 +21,7 @@ const GUARDS: &[(&str, &[Part])] = &[
     ("metadata/service/src/fleet",                         &[Fleet, Seeds]),
     ("metadata/service/src/destruction",                   &[Datasets, Life]),
     ("metadata/service/src/transfers",                     &[Datasets, Life]),
-    ("gateway",                                            &[Clients, Datasets]),
+    ("gateway sigv4",                                      &[Clients, Datasets]),
     ("identity strongroom/console strongroom/root-key",    &[Services]),
     ("strongroom/dataset strongroom/media",                &[Datasets]),
     ("strongroom/s3-endpoint",                             &[Datasets, Mount]),

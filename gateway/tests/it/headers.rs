@@ -234,6 +234,25 @@ async fn repeated_metadata_is_joined() {
     }
 }
 
+/// The value of a header is copied once for a signature, however often the request names it.
+/// Method: a signature that is right if each name stands for the value.
+#[tokio::test]
+async fn a_header_is_signed_once() {
+    let world = world().await;
+    let get = ask("GET", "/bucket/secret").header("a", "1,1");
+    let head = head_signing(&get, world.address, &["a"]);
+    let twice = head
+        .replace("a: 1,1", "a: 1")
+        .replace("SignedHeaders=a;", "SignedHeaders=a;a;");
+    assert!(twice.contains("=a;a;"));
+    for (head, status) in [(head, 200), (twice, 403)] {
+        assert_eq!(
+            exchange(world.address, head.as_bytes(), b"").await.status,
+            status
+        );
+    }
+}
+
 /// A malformed Range header is ignored even if the signature covers it. The signature must still be right.
 /// Method: malformed and valid ranges, signed in headers and in URLs, with conditions and overrides; then another
 /// secret, and a changed range.

@@ -97,7 +97,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let folder = workspace.target().join("s3-tests");
     fs::create_dir_all(&folder).context("making target/s3-tests")?;
     let python = environment(&checkout, &folder)?;
-    build::programs()?;
+    build::program()?;
     let mut cluster = Cluster::start_with("s3-tests", Shape::default(), &OPTIONS)?;
     let tests = measure(
         &checkout,
