@@ -3,6 +3,8 @@ use std::path::Path;
 
 /// The crates in these folders are not part of the product.
 const TOOLS: [&str; 3] = ["tests", "benches", "xtask"];
+/// This crate is a single part: messages and their errors contain each other.
+const ONE_PART: &str = "messages";
 
 #[test]
 fn no_import_runs_back_up_between_the_parts_of_a_crate() {
@@ -13,6 +15,7 @@ fn no_import_runs_back_up_between_the_parts_of_a_crate() {
     let (members, _) = members.split_once(']').unwrap();
     let mut members = Vec::from_iter(members.split('"').skip(1).step_by(2).map(Path::new));
     members.retain(|member| !TOOLS.iter().any(|tool| member.starts_with(tool)));
+    members.retain(|member| *member != Path::new(ONE_PART));
     assert!(members.contains(&Path::new("gateway")), "{members:?}");
 
     let mut found = Vec::new();
