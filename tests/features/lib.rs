@@ -7,5 +7,5 @@
 //! The features are in its dev-dependencies. They count in a command that builds tests, but nothing here compiles them.
 //! So a change in one of our libraries does not rebuild another.
 //!
-//! `cargo xtask test` checks that each member together with this package gets the same features as in the whole
+//! The part `crates` checks that each member together with this package gets the same features as in the whole
 //! workspace. If not, it prints what is missing in `Cargo.toml`.

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-/// Paths, and the parts that guard them. A file gets the parts of every path that it is under, and the gate.
+/// Paths, and the parts that guard them. A file gets the parts of every path that it is under, and the gate. Rust
+/// sources and manifests also get the part `crates`.
 #[rustfmt::skip]
 const GUARDS: &[(&str, &[Part])] = &[
     ("Cargo.lock Cargo.toml .cargo",                       &[System, Builds]),
@@ -72,6 +73,11 @@ fn git(root: &Path, arguments: &[&str]) -> Result<String> {
 fn guards<'a>(files: impl IntoIterator<Item = &'a str>) -> Vec<Part> {
     let mut found = BTreeSet::from([Gate]);
     for file in files.into_iter().map(Path::new) {
+        if file.extension().is_some_and(|it| it == "rs")
+            || file.file_stem().is_some_and(|it| it == "Cargo")
+        {
+            found.insert(Crates);
+        }
         for (paths, parts) in GUARDS {
             if paths.split(' ').any(|path| file.starts_with(path)) {
                 found.extend(*parts);

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! build                    | real processes for each user, stored clusters | unit tests
-//! format, lints of scripts | clippy, rustdoc, simulation, model
+//! format, lints of scripts | clippy, simulation, model
 //! ```
 
 use crate::needs::{IP, NPM, Need};
@@ -38,15 +38,8 @@ pub(crate) const NEEDS: &[(&str, &[Need])] = &[
     ("the engine io_uring", &[Need::IoUring]),
 ];
 
-/// The crates whose tests use no clock.
-const TIMELESS: [&str; 3] = ["tests/model", "tests/sim", "benches/fleet"];
 /// The whole-system tests of an operator's main tasks.
-const OPERATOR: [&str; 4] = [
-    "processes::backups::",
-    "processes::commands::",
-    "processes::healing::",
-    "processes::moves::",
-];
+const OPERATOR: [&str; 2] = ["processes::backups::", "processes::moves::"];
 
 /// Runs all steps. After a failure, only the steps that need its result are left out.
 pub(crate) fn steps(report: &Report, workspace: &Workspace) -> Result<()> {
@@ -67,9 +60,9 @@ pub(crate) fn steps(report: &Report, workspace: &Workspace) -> Result<()> {
             of_crates(report, &tests);
         },
         || {
-            let timeless = tests.only(&TIMELESS, &[]);
+            let timeless = tests.quick(uses_no_clock, &[]);
             run::both(
-                || report.go_on(report.step("clippy, rustdoc", lint)),
+                || report.go_on(report.step("clippy", clippy)),
                 || {
                     report.go_on(
                         report.tests_beside("simulation, model", timeless.iter().map(run::nice)),
@@ -81,12 +74,15 @@ pub(crate) fn steps(report: &Report, workspace: &Workspace) -> Result<()> {
     Ok(())
 }
 
+fn uses_no_clock(folder: &Path) -> bool {
+    folder.ends_with("tests/model") || folder.ends_with("tests/sim")
+}
+
 /// Checks what needs no build.
 fn check_sources(report: &Report, workspace: &Workspace) {
     report.go_on(report.step("format", || {
         run::run_beside(cargo("fmt").args(["--all", "--check"]))
     }));
-    report.go_on(report.step("features", || features::check(workspace)));
     report.go_on(report.step("Python lint, types", || python_lint::check(workspace)));
     report.unless_skipped(DENY, |name| report.step(name, || deny::rules(workspace)));
     report.unless_skipped(JAVASCRIPT, |name| {
@@ -122,16 +118,25 @@ fn of_crates(report: &Report, tests: &TestPrograms) {
     // One more than there are cores, since many tests wait: for a disk, or for time to pass.
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let threads = format!("--test-threads={}", cores + 1);
-    report.go_on(report.tests_beside("unit, property", tests.except(&TIMELESS, &[&threads])));
-    let traced = tests.only(&["metadata/state"], &["--ignored", "store::power_cuts::"]);
+    report.go_on(report.tests_beside(
+        "unit, property",
+        tests.quick(|folder| !uses_no_clock(folder), &[&threads]),
+    ));
+    let traced = tests.quick(
+        |folder| folder.ends_with("metadata/state"),
+        &["--ignored", "store::power_cuts::"],
+    );
     report.unless_skipped(POWER_CUTS, |name| report.tests_beside(name, traced));
 }
 
-/// Clippy and rustdoc for everything.
-fn lint() -> Result<()> {
+fn clippy() -> Result<()> {
     let mut clippy = cargo("clippy");
     clippy.args(["--workspace", "--all-targets", "--", "-D", "warnings"]);
-    run::run_beside(&mut run::nice(&clippy))?;
+    run::run_beside(&mut run::nice(&clippy))
+}
+
+/// Finds broken links in the documentation of the code.
+pub(crate) fn rustdoc() -> Result<()> {
     let mut doc = cargo("doc");
     // With examples among the targets, cargo resolves dev-dependencies, and so reuses what clippy has checked.
     doc.args(["--workspace", "--no-deps", "--lib", "--bins", "--examples"])

@@ -143,7 +143,12 @@ enum Command {
         #[arg(value_name = "CRATE")]
         package: Option<String>,
         /// A toolchain that has the sanitizer
-        #[arg(long, value_name = "NAME", env = "RUSTUP_TOOLCHAIN")]
+        #[arg(
+            long,
+            value_name = "NAME",
+            env = "RUSTUP_TOOLCHAIN",
+            default_value = "stable"
+        )]
         toolchain: String,
     },
     /// Run servers of this build and of earlier ones as one cluster; builds the earlier ones from their commits

@@ -6,7 +6,7 @@
 
 use crate::needs::{IP, NPM, Need, Skip};
 use crate::python::{Python, pytest};
-use crate::run::cargo;
+use crate::run::{self, cargo};
 use crate::steps::Report;
 use crate::test_programs::TestPrograms;
 use crate::workspace::Workspace;
@@ -21,6 +21,8 @@ pub(crate) enum Part {
     /// What runs without --all
     #[value(alias = "suite")]
     Gate,
+    /// The slow scenarios of single crates, rustdoc, and the features of dependencies
+    Crates,
     /// Real processes under kills, network cuts and full disks
     System,
     /// Lives of two sites with fixed seeds and stories, and four gray failures
@@ -95,6 +97,7 @@ impl Part {
         const FAULTS: &[Need] = &[Root, IP, EXT4];
         match self {
             Self::Gate => &[Steps("gate", &[], gate::steps)],
+            Self::Crates => &[Steps("crates", &[], crates)],
             Self::System => &[
                 Steps("whole system", &[Root, IP, EXT4, SYSTEMD], system_tests),
                 Command("full-disk ext4", &[Root, EXT4]),
@@ -210,6 +213,16 @@ pub(crate) fn run(parts: &[Part]) -> Result<()> {
 fn parsed(line: &str) -> Result<Arguments> {
     let words = ["xtask"].into_iter().chain(line.split(' '));
     Ok(Arguments::try_parse_from(words)?)
+}
+
+fn crates(report: &Report, workspace: &Workspace) -> Result<()> {
+    report.go_on(report.step("features", || features::check(workspace)));
+    let tests = report.step("build", TestPrograms::all)?;
+    run::both(
+        || report.go_on(report.tests_beside("slow scenarios", tests.slow())),
+        || report.go_on(report.step("rustdoc", gate::rustdoc)),
+    );
+    Ok(())
 }
 
 fn system_tests(report: &Report, _: &Workspace) -> Result<()> {

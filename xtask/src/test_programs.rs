@@ -4,10 +4,27 @@ use crate::build::BUILT;
 use crate::run::{self, BuiltTests, cargo};
 use crate::times;
 use anyhow::Result;
+use std::path::Path;
 use std::process::Command;
 
 /// The name of the program with the whole-system tests.
 const SYSTEM: &str = "system";
+
+/// The slow scenarios of single crates. The part `crates` runs them, and the gate runs all other tests.
+const SLOW: [(&str, &[&str]); 6] = [
+    ("benches/fleet", &["a_small_fleet", "the_rig_reports"]),
+    ("client", &["links::"]),
+    ("gateway", &["large_machine::"]),
+    (
+        "metadata/service",
+        &["wire::", "past_states::", "losses::", "idle::"],
+    ),
+    (
+        "storage-node",
+        &["orphans::", "full::", "scrub::the_bookmark"],
+    ),
+    ("tests/sim", &["a_cluster_survives"]),
+];
 
 pub(crate) struct TestPrograms(Vec<BuiltTests>);
 
@@ -30,39 +47,47 @@ impl TestPrograms {
 
     /// The whole-system tests, with these arguments.
     pub(crate) fn system(&self, arguments: &[&str]) -> Command {
-        let mut found = self.commands(|tests| tests.name == SYSTEM, arguments);
-        found.pop().expect("every build has the whole-system tests")
+        let found = self.0.iter().find(|tests| tests.name == SYSTEM);
+        command(found.expect("every build has them"), arguments)
     }
 
-    /// The tests of the crates in these folders.
-    pub(crate) fn only(&self, folders: &[&str], arguments: &[&str]) -> Vec<Command> {
-        self.commands(|tests| is_in(tests, folders), arguments)
-    }
-
-    /// The tests of all other crates, without those of the whole system.
-    pub(crate) fn except(&self, folders: &[&str], arguments: &[&str]) -> Vec<Command> {
-        self.commands(
-            |tests| tests.name != SYSTEM && !is_in(tests, folders),
-            arguments,
-        )
-    }
-
-    fn commands(
+    /// The tests of the crates in the chosen folders, without the slow ones.
+    pub(crate) fn quick(
         &self,
-        is_chosen: impl Fn(&&BuiltTests) -> bool,
+        is_chosen: impl Fn(&Path) -> bool,
         arguments: &[&str],
     ) -> Vec<Command> {
-        let command = |tests: &BuiltTests| {
-            let mut command = Command::new(&tests.program);
-            times::reported(&mut command)
-                .args(arguments)
-                .current_dir(&tests.folder);
+        let chosen = self
+            .0
+            .iter()
+            .filter(|tests| tests.name != SYSTEM && is_chosen(&tests.folder));
+        let without_slow = |tests| {
+            let mut command = command(tests, arguments);
+            let slow = slow_of(tests).unwrap_or_default();
+            command.args(slow.iter().flat_map(|name| ["--skip", name]));
             command
         };
-        self.0.iter().filter(is_chosen).map(command).collect()
+        chosen.map(without_slow).collect()
+    }
+
+    pub(crate) fn slow(&self) -> impl Iterator<Item = Command> {
+        self.0
+            .iter()
+            .filter_map(|tests| Some(command(tests, slow_of(tests)?)))
     }
 }
 
-fn is_in(tests: &BuiltTests, folders: &[&str]) -> bool {
-    folders.iter().any(|folder| tests.folder.ends_with(folder))
+fn slow_of(tests: &BuiltTests) -> Option<&'static [&'static str]> {
+    let row = SLOW
+        .iter()
+        .find(|(folder, _)| tests.folder.ends_with(folder));
+    row.map(|(_, names)| *names)
+}
+
+fn command(tests: &BuiltTests, arguments: &[&str]) -> Command {
+    let mut command = Command::new(&tests.program);
+    times::reported(&mut command)
+        .args(arguments)
+        .current_dir(&tests.folder);
+    command
 }

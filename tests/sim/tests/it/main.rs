@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::time::Instant;
 use strongroom_sim::{Faults, Record, run};
 
-/// Number of seeds that run with each commit. Faults of all kinds happen in so many.
+/// Faults of all kinds happen in so many seeds.
 const SEEDS: u64 = 25;
 /// Number of seeds that run twice with each commit.
 const REPLAYED: u64 = 2;
@@ -71,6 +71,12 @@ fn survives(range: Range<u64>) {
 #[test]
 fn a_cluster_survives() {
     survives(0..SEEDS);
+}
+
+/// The same with as many seeds as the gate has time for.
+#[test]
+fn the_first_seeds_survive() {
+    survives(0..6);
 }
 
 /// A seed repeats a run exactly: every call on a disk, every message with its time, and every answer.
