@@ -11,8 +11,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use strongroom_tests::{Cluster, Shape};
 
-/// The options of `cargo install` in the README.
-const FLAGS: [&str; 1] = ["--locked"];
 /// Without optimisation the build takes a fifth of the time. The test only asks whether the build succeeds.
 const QUICK: [(&str, &str); 3] = [
     ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),
@@ -24,10 +22,9 @@ const QUICK: [(&str, &str); 3] = [
 pub(crate) fn test(optimised: bool) -> Result<()> {
     let workspace = Workspace::read()?;
     let readme = fs::read_to_string(workspace.root().join("README.md"))?;
-    let flags = FLAGS.join(" ");
     ensure!(
-        readme.contains(&flags),
-        "the README does not contain `cargo install … {flags}`"
+        readme.contains("--locked"),
+        "the README does not contain `cargo install … --locked`"
     );
     let elsewhere = std::env::temp_dir().join(format!("strongroom-install-{}", std::process::id()));
     let outcome = both(&workspace, &elsewhere, optimised);
@@ -42,7 +39,7 @@ fn both(workspace: &Workspace, elsewhere: &Path, optimised: bool) -> Result<()> 
     let install = |from: &[&str], name: &str| -> Result<PathBuf> {
         let root = elsewhere.join(name);
         let mut command = Command::new("cargo");
-        command.arg("install").args(FLAGS).args(from);
+        command.args(["install", "--locked"]).args(from);
         command.arg("--root").arg(&root).current_dir(elsewhere);
         command.env("CARGO_TARGET_DIR", workspace.target().join("install"));
         command.env_remove("RUSTFLAGS");

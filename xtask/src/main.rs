@@ -34,6 +34,7 @@ mod python_package;
 mod release;
 mod report;
 mod root_keys;
+mod rustdoc;
 mod s3_tests;
 mod sanitize;
 mod sign_in;

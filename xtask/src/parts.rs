@@ -10,7 +10,7 @@ use crate::run::{self, cargo};
 use crate::steps::Report;
 use crate::test_programs::TestPrograms;
 use crate::workspace::Workspace;
-use crate::{Arguments, build, execute, features, gate, life};
+use crate::{Arguments, build, execute, features, gate, life, rustdoc};
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
 use strongroom_tests::Cluster;
@@ -220,7 +220,7 @@ fn crates(report: &Report, workspace: &Workspace) -> Result<()> {
     let tests = report.step("build", TestPrograms::all)?;
     run::both(
         || report.go_on(report.tests_beside("slow scenarios", tests.slow())),
-        || report.go_on(report.step("rustdoc", gate::rustdoc)),
+        || report.go_on(report.step("rustdoc", rustdoc::check)),
     );
     Ok(())
 }

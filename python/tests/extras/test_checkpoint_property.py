@@ -8,7 +8,6 @@ shards, and must equal the local one of the last save that was published there.
 from __future__ import annotations
 
 import itertools
-import os
 import uuid
 from collections.abc import Callable
 from pathlib import Path
@@ -251,7 +250,7 @@ class Run:
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
 @settings(
-    max_examples=int(os.environ.get("STRONGROOM_EXAMPLES", "40")),
+    max_examples=40,
     derandomize=True,
     database=None,
     deadline=None,
