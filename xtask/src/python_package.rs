@@ -13,26 +13,29 @@ use std::process::Command;
 use std::{env, fs};
 use strongroom_tests::Cluster;
 
-/// The tests that need no PyTorch.
+/// These need no PyTorch either, but take too long for the gate.
+const SLOW: [&str; 2] = ["test_large_items.py", "test_thousand_ranks.py"];
+
+/// The tests of the gate.
 pub(crate) fn quick(workspace: &Workspace, python: &Python, cluster: &Cluster) -> Command {
     let package = workspace.root().join("python");
     let mut tests = python.program_on("pytest", cluster);
+    for name in ["extras", "tools"].into_iter().chain(SLOW) {
+        tests.arg("--ignore").arg(package.join("tests").join(name));
+    }
     python::quietly(&mut tests)
-        .arg("--ignore")
-        .arg(package.join("tests/extras"))
-        .arg("--ignore")
-        .arg(package.join("tests/tools"))
         .arg(package.join("tests"))
         .env("PYTHONPATH", package.join("src"));
     tests
 }
 
-/// Runs the tests in `extras/`, and those in `tools/`, which write each format with the tool of its makers.
+/// Runs all other tests. Those in `tools/` write each format with the tool of its makers.
 pub(crate) fn extras() -> Result<()> {
     let python = pytorch::with_tools(&Workspace::read()?)?;
     build::program()?;
     let mut cluster = Cluster::start("python-package")?;
     let mut tests = python::pytest(&python, &cluster, "extras");
+    tests.args(SLOW.map(|name| python.script(name)));
     let (_, outcome) = test_run::run_counted(tests.arg(python.script("tools")));
     cluster.stop()?;
     outcome

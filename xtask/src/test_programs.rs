@@ -23,7 +23,14 @@ const SLOW: [(&str, &[&str]); 6] = [
         "storage-node",
         &["orphans::", "full::", "scrub::the_bookmark"],
     ),
-    ("tests/sim", &["a_cluster_survives"]),
+    (
+        "tests/sim",
+        &[
+            "a_cluster_survives",
+            "a_seed_replays_exactly",
+            "destroyed::",
+        ],
+    ),
 ];
 
 pub(crate) struct TestPrograms(Vec<BuiltTests>);
