@@ -60,6 +60,7 @@
 //!         operators may give up objects whose data is lost
 //!         condemned runs wait for their disks in one queue for each group
 //!         directories may give roles and labels
+//! 10      ticks record the date, and a retention also lasts until its date
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -72,7 +73,7 @@ use crate::store::txn::Rows;
 use crate::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
 
 /// The highest level that this build knows.
-pub const KNOWN: u32 = 9;
+pub const KNOWN: u32 = 10;
 /// The highest level of a released version, 0.4.0. Nothing is added to it: new commands, effects and rows belong to the
 /// next level.
 pub const RELEASED: u32 = 9;
@@ -212,6 +213,8 @@ pub const GIVING_UP: u32 = 9;
 pub const QUEUED_DELETIONS: u32 = 9;
 /// Directories may give roles and labels.
 pub const DIRECTORIES: u32 = 9;
+/// Ticks record the date, and a retention also lasts until its date.
+pub const DATED_TICKS: u32 = 10;
 
 /// The level of the cluster half.
 ///

@@ -75,9 +75,24 @@ impl Machine {
     /// Applies a command from a proposer whose clock shows `wall`.
     pub fn apply_at(&self, wall: WallTime, command: NamespaceCommand) -> Reply {
         let command = Command::Namespace(command);
+        self.apply_proposal(&Proposal { wall, command })
+    }
+
+    /// A tick of a leader whose clock shows `wall`.
+    pub fn tick_at(&self, wall: WallTime, elapsed_ms: u64) {
+        let from_ms = self.tick(0);
+        let command = Command::Tick(Tick {
+            from_ms,
+            elapsed_ms,
+        });
+        self.apply_proposal(&Proposal { wall, command });
+    }
+
+    fn apply_proposal(&self, proposal: &Proposal) -> Reply {
+        let mut applied = self.applied.lock().unwrap();
         let mut txn = self.store.begin();
-        let reply = apply(&mut txn, &Proposal { wall, command }).unwrap();
-        self.commit(txn);
+        let reply = apply(&mut txn, proposal).unwrap();
+        self.commit(txn, &mut applied);
         reply
     }
 
@@ -85,11 +100,10 @@ impl Machine {
     pub fn write(&self, change: impl FnOnce(&mut Txn<'_>)) {
         let mut txn = self.store.begin();
         change(&mut txn);
-        self.commit(txn);
+        self.commit(txn, &mut self.applied.lock().unwrap());
     }
 
-    fn commit(&self, txn: Txn<'_>) {
-        let mut applied = self.applied.lock().unwrap();
+    fn commit(&self, txn: Txn<'_>, applied: &mut u64) {
         *applied += 1;
         let changes = txn.into_changes();
         self.store.commit(changes, &applied.to_be_bytes()).unwrap();
@@ -164,6 +178,10 @@ impl Outage {
         self.1.store(contradicted, Ordering::Relaxed);
     }
 
+    pub fn set_clock_ahead(&self, by_ms: u64) {
+        self.2.wrong_ms.store(by_ms, Ordering::Relaxed);
+    }
+
     /// Sets the wall clock forward as soon as the other servers' clocks have confirmed it.
     pub fn set_clock_once_confirmed(&self, by_ms: u64) {
         self.2.later_ms.store(by_ms, Ordering::Relaxed);
@@ -195,7 +213,10 @@ impl ReplicatedLog for MemoryLog {
                 ms => tokio::time::sleep(std::time::Duration::from_millis(ms)).await,
             }
             if self.1.answers() {
-                Ok(self.0.apply(proposal.command))
+                Ok(match proposal.command {
+                    Command::Tick(_) => self.0.apply_proposal(&proposal),
+                    command => self.0.apply(command),
+                })
             } else {
                 Err(LogError::Unavailable("an outage".to_owned()))
             }

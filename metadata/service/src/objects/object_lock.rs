@@ -6,8 +6,8 @@
 //! end = running time now + (date - wall clock now)
 //! ```
 //!
-//! So this is the only moment at which a wall clock counts, and it must not be wrong: a clock that shows 2040 would end
-//! every retention at once. A leader whose clock contradicts those of the other servers converts no date.
+//! A clock that shows 2040 would give every retention no running time, and only its date would protect it. So a leader
+//! whose clock contradicts those of the other servers converts no date.
 
 use super::Objects;
 use super::conditional_writes::WriteTarget;
@@ -99,6 +99,9 @@ impl Objects {
         bucket: BucketId,
         requested: ObjectLock,
     ) -> Result<LockRow, MetadataError> {
+        if requested.retention.is_none() {
+            self.confirm_default_date(bucket).await?;
+        }
         if requested == ObjectLock::default() {
             return Ok(LockRow::default());
         }
@@ -115,6 +118,16 @@ impl Objects {
             retention,
             legal_hold: requested.legal_hold,
         })
+    }
+
+    /// A default retention takes its date from this server's clock, and nobody can shorten it afterwards.
+    pub(super) async fn confirm_default_date(&self, bucket: BucketId) -> Result<(), MetadataError> {
+        let lock = self.core.bucket_row(bucket).await?.bucket.lock;
+        let has_default = lock.is_some_and(|lock| lock.default.is_some());
+        match has_default && self.confirmed_clock().await.is_none() {
+            true => Err(MetadataError::ClockContradicted),
+            false => Ok(()),
+        }
     }
 
     /// Refuses unless a bucket has an object lock. That also proves the feature level, because neither is ever lost:

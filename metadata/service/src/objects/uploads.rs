@@ -151,6 +151,7 @@ impl Objects {
         }
         let bucket = request.bucket;
         self.check_encryption(bucket, &request.attributes).await?;
+        self.confirm_default_date(bucket).await?;
         self.seal_and_complete(request).await
     }
 

@@ -303,6 +303,7 @@ async fn locked_versions_keep_their_key() {
     for (days, expected) in [(8, &["needed"][..]), (13, &[])] {
         let mut clock = CLOCK.get(&machine.store, &()).unwrap().unwrap();
         clock.now_ms += days * DAY_MS;
+        server.memory_log().1.set_clock_ahead(clock.now_ms);
         machine.write(|txn| CLOCK.put(txn, &(), &clock));
         // The leader looks again an hour after it has found a lock.
         tokio::time::sleep(Duration::from_secs(if expected.is_empty() {

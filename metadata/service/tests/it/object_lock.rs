@@ -17,7 +17,7 @@ use strongroom_metadata::command::{
     ResealedRow, SetObjectLock,
 };
 use strongroom_metadata::tables::{
-    HEADS, HeadRow, KeptVersion, LockRow, OLD_VERSIONS, RetentionRow, SealedRow,
+    CLOCK, HEADS, HeadRow, KeptVersion, LockRow, OLD_VERSIONS, RetentionRow, SealedRow,
 };
 use strongroom_metadata::versions::find_object;
 use strongroom_metadata::{Refusal, Reply, ServerConfig};
@@ -27,6 +27,8 @@ const NAMES: [&str; 3] = ["a", "a\0", "b/c"];
 const DAY: u64 = 86_400_000;
 /// The wall clock when the cluster starts.
 const START: u64 = 1_700_000_000_000;
+/// A wall clock that leaves all protection to the running time.
+const AFTER_ALL_DATES: WallTime = WallTime(2 * START);
 
 /// A retention: its mode, and how long it lasts.
 type NewRetention = Option<(RetentionMode, u64)>;
@@ -262,7 +264,7 @@ impl Trial {
                 self.default = on;
             }
             Step::Tick(ms) => {
-                self.world.machine.tick(ms);
+                self.world.machine.tick_at(AFTER_ALL_DATES, ms);
                 self.now_ms += ms;
                 let session = self.world.session;
                 self.world
@@ -479,7 +481,7 @@ fn locks_survive_a_restore() {
         until_ms: 15_000,
     });
     committed(&world.commit(&put));
-    world.machine.tick(6000);
+    world.machine.tick_at(AFTER_ALL_DATES, 6000);
     let mut txn = world.machine.store.begin();
     let provider = seal::provider::default();
     let notes = RecoveryNotes {
@@ -505,13 +507,44 @@ fn locks_survive_a_restore() {
     let reply = world.remove("object", Some(put.version), true);
     assert_eq!(reply, locked(9000));
     for (passed_ms, left_ms) in [(5000, 4000), (3000, 1000)] {
-        world.machine.tick(passed_ms);
+        world.machine.tick_at(AFTER_ALL_DATES, passed_ms);
         let reply = world.remove("object", Some(put.version), true);
         assert_eq!(reply, locked(left_ms));
     }
-    world.machine.tick(1000);
+    world.machine.tick_at(AFTER_ALL_DATES, 1000);
     let reply = world.remove("object", Some(put.version), false);
     assert!(matches!(reply, Reply::Deleted(_)), "{reply:?}");
+}
+
+/// A retention that a wrong clock has left no running time lasts until its date. Level 9 applies its log as released.
+#[test]
+fn a_retention_lasts_until_its_date() {
+    let mut world = World::lockable();
+    let mut put = world.inline("object", 5);
+    let until = WallTime(START + 30 * DAY);
+    put.lock.retention = Some(RetentionRow {
+        mode: RetentionMode::Compliance,
+        until,
+        until_ms: 0,
+    });
+    committed(&world.commit(&put));
+    world.machine.tick_at(AFTER_ALL_DATES, 1000);
+    world.machine.tick_at(WallTime(START), 1000);
+    let left_ms = Some(30 * DAY);
+    let locked = Reply::Refused(Refusal::VersionLocked { left_ms });
+    assert_eq!(world.remove("object", Some(put.version), true), locked);
+    let release = LockChange::Retention(None);
+    assert_eq!(
+        world.change_lock("object", put.version, release, 0, true),
+        locked
+    );
+    world.machine.tick_at(until, 1000);
+    let reply = world.remove("object", Some(put.version), false);
+    assert!(matches!(reply, Reply::Deleted(_)), "{reply:?}");
+
+    let released = Machine::raised_to(9);
+    released.tick_at(WallTime(START), 1000);
+    assert_eq!(CLOCK.get(&released.store, &()).unwrap().unwrap().wall, None);
 }
 
 /// Commands about locks are refused below their feature level, and where the bucket is not made for them.
@@ -602,6 +635,8 @@ async fn a_retention_ends_on_its_date() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     let early = gateway.try_to_delete(put.version).await;
     assert_eq!(early, Err(MetadataError::VersionLocked));
+    // The wall clock does not follow the paused runtime.
+    gateway.server.memory_log().1.set_clock_ahead(20_000);
     tokio::time::sleep_until(began + Duration::from_secs(20)).await;
     assert_eq!(gateway.try_to_delete(put.version).await, Ok(()));
     assert!(began.elapsed() <= Duration::from_secs(23));
@@ -625,6 +660,18 @@ async fn a_wrong_clock_sets_no_date() {
     gateway.server.commit_object(held).await.unwrap();
     let locked = Err(MetadataError::VersionLocked);
     assert_eq!(gateway.try_to_delete(version).await, locked);
+    let default = Some(DefaultRetention {
+        mode: RetentionMode::Compliance,
+        period: RetentionPeriod::Days(1),
+    });
+    let set = SetBucketLock {
+        request: gateway.request(),
+        bucket: gateway.bucket.id,
+        lock: BucketLock { default },
+    };
+    gateway.server.set_bucket_lock(set).await.unwrap();
+    let (by_default, _) = gateway.inline("object", 5).await;
+    assert_eq!(gateway.server.commit_object(by_default).await, refused);
     gateway.server.memory_log().1.contradict_clock(false);
     let put = gateway
         .retained(RetentionMode::Governance, wall_in(DAY))

@@ -95,6 +95,7 @@ fn approve(txn: &mut Txn<'_>, by: u64, number: u64) -> ApplyResult {
         now_ms,
         added_ms: clock.added_ms + (now_ms - clock.now_ms),
         added_at_ms: now_ms,
+        ..clock
     };
     CLOCK.put(txn, &(), &moved);
     let approved_by = Some(by);

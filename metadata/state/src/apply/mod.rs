@@ -74,7 +74,7 @@ pub use rows_ahead::fetch_ahead;
 /// When the store is broken: this server must stop.
 pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError> {
     let result = match &proposal.command {
-        Command::Tick(tick) => crate::apply::namespace::sessions::tick(txn, tick),
+        Command::Tick(tick) => crate::apply::namespace::sessions::tick(txn, proposal.wall, tick),
         Command::Cluster(command) => cluster::apply(txn, proposal.wall, command),
         Command::Namespace(command) => namespace::apply(txn, proposal.wall, command),
         Command::Raise(raise) => level_checks::raise(txn, *raise),

@@ -49,8 +49,7 @@ pub fn count_page(
             VersionCursor::at(first.clone())
         }
     };
-    let unlocked_ms = CLOCK.get(rows, &())?.unwrap_or_default().running_ms();
-    let unlocked_ms = unlocked_ms.saturating_add(after_ms);
+    let at_deletion = CLOCK.get(rows, &())?.unwrap_or_default().after(after_ms);
     let end = prefix_end(&first).ok_or(StoreError::Damaged)?;
     let mut read = 0;
     for found in versions::walk(rows, &from, &end) {
@@ -60,9 +59,9 @@ pub fn count_page(
             && is_meant(target, head)
         {
             let retention = head.lock.retention;
-            let retention = retention.filter(|retention| retention.until_ms > unlocked_ms);
+            let retention = retention.filter(|retention| retention.left_ms(at_deletion) > 0);
             let is_held = head.lock.legal_hold == Some(LegalHold::On);
-            let is_locked = head.lock.holds_at(unlocked_ms);
+            let is_locked = head.lock.holds_at(at_deletion);
             let until = retention.filter(|_| !is_held);
             plan.add(DeletionPlan {
                 versions: 1,

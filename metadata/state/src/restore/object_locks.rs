@@ -97,7 +97,8 @@ fn lock_versions(
 fn stronger(own: LockRow, later: LockRow) -> LockRow {
     let retention = later.retention.filter(|later| {
         later.mode == RetentionMode::Compliance
-            || (own.retention).is_none_or(|own| later.until_ms > own.until_ms)
+            || (own.retention)
+                .is_none_or(|own| (later.until_ms, later.until) > (own.until_ms, own.until))
     });
     let legal_hold = later.legal_hold.filter(|hold| *hold == LegalHold::On);
     LockRow {

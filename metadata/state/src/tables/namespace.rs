@@ -23,12 +23,25 @@ pub struct ClockRow {
     /// Cluster time when they last added some.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub added_at_ms: u64,
+    /// The leader's wall clock at the last tick, from feature level 10 on. It may be wrong, and may go back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wall: Option<WallTime>,
 }
 
 impl ClockRow {
     /// For how long the cluster has been running. No operator can move this time, so object locks last by it.
     pub fn running_ms(&self) -> u64 {
         self.now_ms.saturating_sub(self.added_ms)
+    }
+
+    /// The clock once the cluster has run for this much longer.
+    #[must_use]
+    pub fn after(self, ms: u64) -> Self {
+        Self {
+            now_ms: self.now_ms.saturating_add(ms),
+            wall: self.wall.map(|wall| WallTime(wall.0.saturating_add(ms))),
+            ..self
+        }
     }
 }
 

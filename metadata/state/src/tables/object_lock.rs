@@ -1,5 +1,6 @@
 //! Locks of versions.
 
+use super::ClockRow;
 use messages::metadata::{LegalHold, ObjectLock, Retention, RetentionMode, WallTime};
 use serde::{Deserialize, Serialize};
 
@@ -17,16 +18,24 @@ pub struct LockRow {
 pub struct RetentionRow {
     /// How strong it is.
     pub mode: RetentionMode,
-    /// The date on which it ends, as its user wrote it. It is shown, and compared with other dates.
+    /// The date until which it lasts, as its user wrote it.
     pub until: WallTime,
-    /// The [running time](super::ClockRow::running_ms) at which it ends. This decides.
+    /// The [running time](ClockRow::running_ms) until which it lasts.
     pub until_ms: u64,
 }
 
+impl RetentionRow {
+    /// The time until its date and its running time have both passed.
+    pub fn left_ms(&self, clock: ClockRow) -> u64 {
+        let by_date = (clock.wall).map_or(0, |wall| self.until.0.saturating_sub(wall.0));
+        by_date.max(self.until_ms.saturating_sub(clock.running_ms()))
+    }
+}
+
 impl LockRow {
-    /// Whether it protects its version at this running time.
-    pub fn holds_at(&self, running_ms: u64) -> bool {
-        let is_retained = |retention: RetentionRow| retention.until_ms > running_ms;
+    /// Whether it protects its version at this time.
+    pub fn holds_at(&self, clock: ClockRow) -> bool {
+        let is_retained = |retention: RetentionRow| retention.left_ms(clock) > 0;
         self.legal_hold == Some(LegalHold::On) || self.retention.is_some_and(is_retained)
     }
 

@@ -10,7 +10,7 @@ use messages::metadata::MetadataError;
 use metadata_state::command::NamedKeyCommand;
 use metadata_state::queries::versions::VersionCursor;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, CLOCK, NAMED_KEYS, NamedKeyRow, TableKey};
+use metadata_state::tables::{BUCKETS, CLOCK, ClockRow, NAMED_KEYS, NamedKeyRow, TableKey};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -33,8 +33,8 @@ enum DueRemoval {
 
 /// A search for locked versions that need a key.
 struct LockSearch {
-    /// Locks that end before this running time do not count.
-    running_ms: u64,
+    /// Locks that end before this time do not count.
+    at_removal: ClockRow,
     /// The buckets that are left, each with the position in it.
     buckets: Vec<(BucketId, VersionCursor)>,
 }
@@ -122,7 +122,7 @@ impl Keys {
                 .read(move |store| page(store, bucket, &from))
                 .await?;
             for version in &seen {
-                if version.lock.holds_at(search.running_ms)
+                if version.lock.holds_at(search.at_removal)
                     && self.needs(bucket, version, name).await?
                 {
                     return Ok(SearchOutcome::Locked);
@@ -142,7 +142,7 @@ impl Keys {
 
 impl LockSearch {
     fn new(store: &Store, name: &String, after_ms: u64) -> Result<Self, StoreError> {
-        let running_ms = CLOCK.get(store, &())?.unwrap_or_default().running_ms();
+        let at_removal = CLOCK.get(store, &())?.unwrap_or_default().after(after_ms);
         let mut buckets = Vec::new();
         if let Some(NamedKeyRow::Held { key, .. }) = NAMED_KEYS.get(store, name)? {
             for id in buckets_of(store, &key)?.into_keys() {
@@ -153,7 +153,7 @@ impl LockSearch {
             }
         }
         Ok(Self {
-            running_ms: running_ms.saturating_add(after_ms),
+            at_removal,
             buckets,
         })
     }

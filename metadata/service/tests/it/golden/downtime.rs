@@ -31,8 +31,16 @@ pub(super) fn rows(g: &mut Samples) {
         now_ms: 259_202_001,
         added_ms: 259_200_000,
         added_at_ms: 259_201_001,
+        wall: None,
     };
     g.check_row("clock that was moved", &CLOCK, &(), &moved);
+    let wall = Some(messages::metadata::WallTime(1_700_000_000_000));
+    g.check_row(
+        "clock with a date",
+        &CLOCK,
+        &(),
+        &ClockRow { wall, ..moved },
+    );
     let row = DowntimeRow {
         number: 7,
         length_ms: 259_200_000,

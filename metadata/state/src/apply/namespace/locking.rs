@@ -75,7 +75,7 @@ pub(super) fn set(txn: &mut Txn<'_>, set: &SetObjectLock) -> ApplyResult {
 }
 
 /// The retention after a change, if the active one allows it. Users compare dates, so the new date must not be earlier.
-/// The clocks behind two dates can differ, so the time that decides never falls either.
+/// The clocks behind two dates can differ, so its running time never falls either.
 fn changed_retention(
     active: Option<(RetentionRow, u64)>,
     new: Option<RetentionRow>,

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! Retention lasts by the time for which the cluster has been running (`ClockRow::running_ms`). No wall clock moves it,
-//! and no operator can: downtime that operators add does not count. The date that users read only says how the
-//! retention was meant. It is compared with other dates, and decides nothing else.
+//! and no operator can: downtime that operators add does not count. It also lasts until its date, since a wrong
+//! clock may have converted that date into too little running time.
 //!
 //! A bucket with an object lock keeps all versions, for good. So only a deletion by name can make it lose one, and that
 //! needs a [`RemovableVersion`].
@@ -19,7 +19,7 @@ use crate::queries::versions::FoundVersion;
 use crate::reply::Refusal;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
-use crate::tables::{CLOCK, KeptVersion, LockRow, RetentionRow};
+use crate::tables::{CLOCK, ClockRow, KeptVersion, LockRow, RetentionRow};
 use messages::metadata::{Bucket, LegalHold, RetentionMode, WallTime};
 
 /// A version that may be deleted now. Only [`check_removal`] makes one.
@@ -72,7 +72,7 @@ pub(super) fn of_new_version(
             Some(RetentionRow {
                 mode: default.mode,
                 until: WallTime(wall.0.saturating_add(length_ms)),
-                until_ms: running_ms(rows)?.saturating_add(length_ms),
+                until_ms: clock(rows)?.running_ms().saturating_add(length_ms),
             })
         }
         (requested, _) => requested,
@@ -99,10 +99,10 @@ pub(super) fn active_retention(
     let Some(retention) = lock.retention else {
         return Ok(None);
     };
-    let left_ms = retention.until_ms.saturating_sub(running_ms(rows)?);
+    let left_ms = retention.left_ms(clock(rows)?);
     Ok((left_ms > 0).then_some((retention, left_ms)))
 }
 
-fn running_ms(rows: &impl Rows) -> Result<u64, StoreError> {
-    Ok(CLOCK.get(rows, &())?.unwrap_or_default().running_ms())
+fn clock(rows: &impl Rows) -> Result<ClockRow, StoreError> {
+    Ok(CLOCK.get(rows, &())?.unwrap_or_default())
 }

@@ -20,7 +20,7 @@ use crate::tables::{
     CLOCK, ClockRow, GATEWAY_SESSIONS, LEASES, LeaseRow, NamespaceIdKind, REPLIES, SESSION_EXPIRY,
     SESSIONS, SessionRow, TableKey,
 };
-use messages::metadata::{Session, WriteLease};
+use messages::metadata::{Session, WallTime, WriteLease};
 use types::id::{ChunkId, LeaseId, NodeId, SessionId};
 
 /// How long a session lives without a renewal.
@@ -39,7 +39,7 @@ pub const MAX_TICK_MS: u64 = 10_000;
 /// Most rows of expired sessions that one tick removes.
 const EXPIRED_ROWS_PER_TICK: usize = 500;
 
-pub(in crate::apply) fn tick(txn: &mut Txn<'_>, tick: &Tick) -> ApplyResult {
+pub(in crate::apply) fn tick(txn: &mut Txn<'_>, wall: WallTime, tick: &Tick) -> ApplyResult {
     let clock = CLOCK.get(txn, &())?.unwrap_or_default();
     let now_ms = clock.now_ms;
     if tick.from_ms != now_ms {
@@ -47,7 +47,16 @@ pub(in crate::apply) fn tick(txn: &mut Txn<'_>, tick: &Tick) -> ApplyResult {
     }
     let before_ms = now_ms;
     let now_ms = now_ms.saturating_add(tick.elapsed_ms.min(MAX_TICK_MS));
-    CLOCK.put(txn, &(), &ClockRow { now_ms, ..clock });
+    let wall = (feature_level::of_namespace(txn)? >= feature_level::DATED_TICKS).then_some(wall);
+    CLOCK.put(
+        txn,
+        &(),
+        &ClockRow {
+            now_ms,
+            wall,
+            ..clock
+        },
+    );
     hours::mark_new_hour(txn, before_ms, now_ms)?;
     expire(txn, now_ms)?;
     Ok(Reply::Time { now_ms })

@@ -196,10 +196,10 @@ pub(crate) fn look_at(
         return Ok(upload.map_or(Queued::Gone, |_| Queued::Upload));
     };
     let stored = find_named(rows, &row_key, ObjectVersion::Id(version))?;
-    let now_ms = CLOCK.get(rows, &())?.unwrap_or_default().running_ms();
+    let clock = CLOCK.get(rows, &())?.unwrap_or_default();
     Ok(match stored.map(|found| found.version) {
         _ if head.is_note() => Queued::Note,
-        Some(KeptVersion::Object(stored)) if stored.lock.holds_at(now_ms) => Queued::Locked,
+        Some(KeptVersion::Object(stored)) if stored.lock.holds_at(clock) => Queued::Locked,
         stored => Queued::Stored {
             head: head.into(),
             is_in_bucket: stored.is_some(),
