@@ -22,8 +22,8 @@ mod sealed_block;
 pub use builder::{BackupBuilder, is_log_file};
 pub use export::{SnapshotExport, applied_position};
 pub use folder::{
-    BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, StoredBackup,
-    all_stored_backups, stored_backups,
+    BackupDescription, BackupPosition, ClusterHistory, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE,
+    SNAPSHOT_FILE, StoredBackup, all_stored_backups, stored_backups,
 };
 pub use log_entries::LogEntries;
 pub use restore::Restore;
@@ -48,7 +48,7 @@ use metadata_state::queries::recoding::first_unissued_chunk;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::restore::restored_rows::RestoreRowsError;
 use metadata_state::store::StoreError;
-use metadata_state::tables::{REVISION, RING_KEY};
+use metadata_state::tables::{INCARNATION, REVISION, RING_KEY};
 use seal::{Provider, RingKey, StorageKey};
 use std::fs;
 use std::io::{self, Write};
@@ -207,6 +207,16 @@ impl RaftNode {
             named.map_err(io_error_at(&whole))?;
             Ok(about)
         })
+    }
+
+    /// The cluster's history, as far as this server has applied the log. In doubt it is shorter.
+    pub fn history(&self, cluster: ClusterId) -> ClusterHistory {
+        let incarnation = INCARNATION.get(&*self.applied_rows(), &());
+        let incarnation = incarnation.ok().flatten().unwrap_or(0);
+        ClusterHistory {
+            cluster,
+            incarnation,
+        }
     }
 
     /// The bytes that a running backup has written, and about how many there will be: first those of the snapshot, then

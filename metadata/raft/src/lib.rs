@@ -40,10 +40,10 @@ pub mod time;
 mod type_config;
 
 pub use backup::{
-    BackupAttachments, BackupBuilder, BackupDescription, BackupError, BlockPurpose, BlockSealer,
-    DESCRIPTION_FILE, KEYS_FILE, LogEntries, Restore, RingSealer, SETTINGS_FILE, SNAPSHOT_FILE,
-    SnapshotExport, StoredBackup, all_stored_backups, applied_position, is_log_file,
-    stored_backups,
+    BackupAttachments, BackupBuilder, BackupDescription, BackupError, BackupPosition, BlockPurpose,
+    BlockSealer, ClusterHistory, DESCRIPTION_FILE, KEYS_FILE, LogEntries, Restore, RingSealer,
+    SETTINGS_FILE, SNAPSHOT_FILE, SnapshotExport, StoredBackup, all_stored_backups,
+    applied_position, is_log_file, stored_backups,
 };
 pub use config::NodeConfig;
 pub use network::{MessageFaults, Network, PeerChannel, RaftCallHandler};

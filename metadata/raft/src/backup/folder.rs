@@ -72,6 +72,20 @@ impl BackupDescription {
         })
     }
 
+    /// Orders the backups of a cluster without a clock: by restores, then by the log, which a restore sets back.
+    /// `None` for a backup of an earlier build, which does not tell how many restores there were.
+    pub fn position(&self) -> Option<BackupPosition> {
+        self.span.map(|span| BackupPosition {
+            revision: span.revision,
+            entry: self.entry,
+        })
+    }
+
+    /// How many restores its cluster is known to have had.
+    pub fn incarnation(&self) -> u8 {
+        self.span.map_or(0, |span| span.revision.to_be_bytes()[0])
+    }
+
     /// The text of its file.
     pub fn text(&self) -> String {
         let (cluster, ring, entry) = (self.cluster, self.ring, self.entry);
@@ -90,6 +104,28 @@ impl BackupDescription {
             writeln!(text, "revision {revision}\nchunks {unissued}").expect("a string takes text");
         }
         text
+    }
+}
+
+/// A place in the history of a cluster. Each restore raises the highest byte of the revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BackupPosition {
+    revision: u64,
+    entry: u64,
+}
+
+/// The backups that a running cluster may take for its own, and remove.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterHistory {
+    pub cluster: ClusterId,
+    /// How many restores it knows of.
+    pub incarnation: u8,
+}
+
+impl ClusterHistory {
+    /// A restore without group tables can miss earlier restores. Their backups would outrank all new ones.
+    pub fn includes(&self, about: &BackupDescription) -> bool {
+        about.cluster == self.cluster && about.incarnation() <= self.incarnation
     }
 }
 
@@ -144,7 +180,7 @@ fn list(under: &Path, judge: fn(FoundBackup) -> FoundBackup) -> io::Result<Vec<S
             backups.extend(judge(stored_backup(under, name))?);
         }
     }
-    backups.sort_by_key(|backup| (backup.written, backup.about.entry));
+    backups.sort_by_key(|backup| (backup.about.position(), backup.written, backup.about.entry));
     Ok(backups)
 }
 
@@ -295,7 +331,8 @@ mod tests {
         assert_eq!(BackupDescription::parse(&stored), Some(spanned));
     }
 
-    /// Complete backups are found in the order in which they were written. Unfinished ones and other folders are not.
+    /// Complete backups are found in the order of the log, and those of earlier builds by their dates.
+    /// Unfinished ones and other folders are not.
     #[test]
     fn backups_are_found_in_order() {
         let folder = tempfile::tempdir().unwrap();
@@ -309,6 +346,8 @@ mod tests {
             ("monday", "", 200),
             ("sunday", "", 100),
             ("copied-later", "written 150000\n", 900),
+            ("wrong-clock", "written 900000\nrevision 4\nchunks 1\n", 0),
+            ("later", "written 250000\nrevision 5\nchunks 1\n", 0),
             (".tuesday.new", "", 300),
         ] {
             let about = under.join(name).join(DESCRIPTION_FILE);
@@ -327,6 +366,8 @@ mod tests {
             ("sunday", 100_000),
             ("copied-later", 150_000),
             ("monday", 200_000),
+            ("wrong-clock", 900_000),
+            ("later", 250_000),
         ];
         assert_eq!(found, expected);
     }

@@ -9,7 +9,7 @@ use disk_copy::progress::CopyProgress;
 use messages::metadata::MetadataError;
 use messages::recovery::{BackupSummary, RecoveryStatus, ServerBackups};
 use metadata_core::Core;
-use metadata_raft::stored_backups;
+use metadata_raft::{ClusterHistory, stored_backups};
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::store::{Store, StoreError};
@@ -65,10 +65,11 @@ impl Recovery {
     }
 
     /// Records the newest backup in a folder, for the status and the metrics.
-    pub(super) fn record_newest_backup(&self, folder: &BackupFolder) {
+    pub(super) fn record_newest_backup(&self, folder: &BackupFolder, history: ClusterHistory) {
         let unlisted = folder.list().err();
         metrics::gauge!("strongroom_metadata_backups_unlisted").set(u8::from(unlisted.is_some()));
         let mut stored = stored_backups(&folder.path).unwrap_or_default();
+        stored.retain(|backup| history.includes(&backup.about));
         let newest = stored.pop().map(BackupSummary::from);
         let written = newest.as_ref().map_or(0, |newest| newest.written.0);
         metrics::gauge!("strongroom_metadata_backup_timestamp_seconds")

@@ -15,7 +15,7 @@ use messages::admin::{BackupInfo, BackupProgress, SCHEDULED_BACKUP};
 use messages::metadata::MetadataError;
 use messages::recoding::{BackupSpan, KeptBackup};
 use messages::recovery::{BackupCopyStatus, RecoveryStatus};
-use metadata_raft::{BackupAttachments, BackupDescription, BackupError, RaftNode};
+use metadata_raft::{BackupAttachments, BackupDescription, BackupError, ClusterHistory, RaftNode};
 use metadata_state::feature_level;
 use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY};
 use parking_lot::{Mutex, MutexGuard};
@@ -167,13 +167,23 @@ impl Registrar {
         }
     }
 
+    /// Which backups are this cluster's.
+    ///
+    /// # Errors
+    /// When this server writes none.
+    pub fn history(&self) -> Result<ClusterHistory, MetadataError> {
+        Ok(self.node().history(self.require_config()?.cluster))
+    }
+
     /// Looks at the folder of backups again, and returns whether the cluster could be restored.
     ///
     /// # Errors
     /// When this server has no such folder, or cannot read the rows now.
     pub async fn look_at_backups(&self) -> Result<RecoveryStatus, MetadataError> {
         let folder = &self.require_config()?.backups;
-        self.server.recovery.record_newest_backup(folder);
+        self.server
+            .recovery
+            .record_newest_backup(folder, self.history()?);
         let status = self.server.recovery.recovery().await?;
         status.ok_or_else(metadata_core::errors::unexpected_reply)
     }
@@ -258,7 +268,7 @@ async fn write(
     registrar
         .server
         .recovery
-        .record_newest_backup(&config.backups);
+        .record_newest_backup(&config.backups, registrar.node().history(config.cluster));
     let about =
         written.inspect_err(|why| tracing::error!(name, why, "a backup was not written"))?;
     tracing::info!(name, entry = about.entry, "a backup was written");

@@ -66,12 +66,15 @@ impl Registrar {
         let kept_ms = (settings.number(Setting::BACKUP_HOURS))
             .zip(settings.number(Setting::BACKUP_KEEP))
             .map(|(hours, keep)| hours.saturating_mul(keep).saturating_mul(3_600_000));
+        let history = self.node().history(config.cluster);
         let own = Some(self.node().id());
         let mut backups = Vec::from_iter(self.backups.being_written(self.node().id()));
         let mut add = |stored: Vec<StoredBackup>, server, is_rotated: bool| {
             let ours = stored.into_iter();
             for backup in ours.filter(|backup| backup.about.cluster == config.cluster) {
-                let is_rotated = is_rotated && backup.name.starts_with(SCHEDULED_BACKUP);
+                let is_rotated = is_rotated
+                    && backup.name.starts_with(SCHEDULED_BACKUP)
+                    && history.includes(&backup.about);
                 let kept_ms = kept_ms.filter(|_| is_rotated);
                 backups.push(KeptBackup {
                     name: backup.name,

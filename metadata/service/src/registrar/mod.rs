@@ -117,7 +117,9 @@ impl Registrar {
                 copies: None,
                 unlisted: None,
             });
-            server.recovery.record_newest_backup(&config.backups);
+            server
+                .recovery
+                .record_newest_backup(&config.backups, node.history(config.cluster));
         }
         // The gate has to know who may be admitted before anybody calls.
         if let Err(error) = gate.learn(&node.applied_rows()) {

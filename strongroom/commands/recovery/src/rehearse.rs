@@ -7,6 +7,7 @@ use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::shard_check::ShardCheck;
 use crate::backup::source::{BackupSource, OpenedBackup};
 use anyhow::{Context, Result, ensure};
+use ca::Identity;
 use cli::attention_if;
 use cli::client::cluster::Cluster;
 use cli::output::display;
@@ -15,6 +16,7 @@ use cluster_status::recovery::OUTDATED_KEY_FILES;
 use disk::EngineChoice;
 use host::config_file::read_config;
 use host::files;
+use host::pem_files::certificate_chain;
 use host::server_folder::ServerFolder;
 use host::stdout::write_line;
 use messages::admin::ServerRole;
@@ -115,6 +117,8 @@ fn own_backups(options: &Options) -> Result<PathBuf> {
     let folder = keys.backups.unwrap_or_else(|| home.backups());
     let mut stored =
         stored_backups(&folder).with_context(|| format!("reading {}", folder.display()))?;
+    let cluster = Identity::from_certificate(&certificate_chain(&home.certificate())?[0])?.cluster;
+    stored.retain(|backup| backup.about.cluster == cluster);
     let newest = stored.pop().with_context(|| {
         format!(
             "there is no backup in {}: the leader writes them, so look at the server that leads",

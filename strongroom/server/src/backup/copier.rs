@@ -14,14 +14,16 @@ use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use messages::metadata::WallTime;
 use messages::recovery::BackupCopyStatus;
 use metadata::Registrar;
-use metadata::raft::{BackupDescription, DESCRIPTION_FILE, StoredBackup, stored_backups};
+use metadata::raft::{
+    BackupDescription, BackupPosition, ClusterHistory, DESCRIPTION_FILE, StoredBackup,
+    stored_backups,
+};
 use s3_endpoint::S3Endpoint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::ClusterId;
 
 /// Between two looks at the folder.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -34,7 +36,6 @@ const VERIFY_INTERVAL: Duration = Duration::from_secs(3600);
 pub(crate) struct BackupCopier {
     pub(crate) folder: PathBuf,
     pub(crate) place: S3Place,
-    pub(crate) cluster: ClusterId,
 }
 
 /// A backup of this server.
@@ -46,6 +47,10 @@ struct LocalBackup {
 
 /// The copies at the place, by name.
 type Copies = BTreeMap<String, FileLengths>;
+/// What copies and local backups say about themselves, by the name of the copy. `None`: it cannot be read.
+type Descriptions = BTreeMap<String, Option<BackupDescription>>;
+/// Orders backups. The name has the date, for those of earlier builds.
+type Rank<'a> = (Option<BackupPosition>, &'a str);
 
 struct Copying {
     copier: BackupCopier,
@@ -97,21 +102,29 @@ impl BackupCopier {
 
     async fn round(&self, registrar: &Registrar, status: &mut BackupCopyStatus) -> Result<()> {
         let local = self.local_backups();
-        let local = local.with_context(|| format!("reading {}", self.folder.display()))?;
+        let mut local = local.with_context(|| format!("reading {}", self.folder.display()))?;
+        let history = registrar.history()?;
+        local.retain(|backup| history.includes(&backup.stored.about));
         // All that is known if the endpoint does not answer.
-        let is_later = |backup: &&LocalBackup| Some(backup.stored.written) > status.newest;
-        status.waiting = count(local.iter().filter(is_later).count());
+        let is_later = |backup: &&LocalBackup| Some(backup.stored.written) != status.newest;
+        status.waiting = count(local.iter().rev().take_while(is_later).count());
         // Each time, so that a new endpoint or authority in the files counts.
         let bucket = S3Backups {
             endpoint: S3Endpoint::from_environment().context("backup_s3 needs an endpoint")?,
             place: self.place.clone(),
         };
         let mut copies = bucket.list().await?;
-        let foreign = foreign_copies(&bucket.descriptions(&copies).await?, self.cluster);
+        let mut about = bucket.descriptions(&copies).await?;
+        let foreign = foreign_copies(&about, history);
+        about.extend(
+            local
+                .iter()
+                .map(|it| (it.copy_name(), Some(it.stored.about))),
+        );
         copies.retain(|name, _| !foreign.contains(name));
         let mut failure = None;
         let keep = kept_backups(registrar.server().core.known_settings());
-        let missing = missing(&local, &copies, keep);
+        let missing = missing(&local, &copies, &about, keep);
         status.waiting = count(missing.len());
         status.newest = newest_copied(&local, &copies);
         for backup in missing {
@@ -137,10 +150,10 @@ impl BackupCopier {
         if let Some(error) = failure {
             return Err(error);
         }
-        if !surplus(&copies, keep).is_empty()
+        if !surplus(&copies, &about, keep).is_empty()
             && let Some(keep) = super::schedule::kept_at_removal(registrar).await
         {
-            for name in surplus(&copies, keep) {
+            for name in surplus(&copies, &about, keep) {
                 bucket.remove(name, &copies[name]).await?;
                 tracing::info!(name, "an old copy of a backup was removed from S3");
             }
@@ -190,57 +203,76 @@ impl LocalBackup {
 
 /// The copies that are not known to be of this cluster. A lost cluster's backups may lie at the same place: they are
 /// never removed or overwritten, and do not count.
-fn foreign_copies(
-    descriptions: &BTreeMap<String, Option<BackupDescription>>,
-    cluster: ClusterId,
-) -> BTreeSet<String> {
+fn foreign_copies(descriptions: &Descriptions, history: ClusterHistory) -> BTreeSet<String> {
     let all = descriptions.iter();
-    let foreign = all.filter(|(_, about)| about.is_none_or(|about| about.cluster != cluster));
+    let foreign = all.filter(|(_, about)| about.is_none_or(|about| !history.includes(&about)));
     foreign.map(|(name, _)| name.clone()).collect()
 }
 
 fn newest_copied(local: &[LocalBackup], copies: &Copies) -> Option<WallTime> {
-    let copied = local.iter().filter(|backup| backup.is_copied(copies));
-    copied.map(|backup| backup.stored.written).max()
+    let copied = local.iter().rfind(|backup| backup.is_copied(copies));
+    copied.map(|backup| backup.stored.written)
 }
 
-/// The names of the whole copies of scheduled backups. Their order is that of their times.
-fn whole_scheduled(copies: &Copies) -> BTreeSet<&str> {
+fn whole(copies: &Copies) -> impl Iterator<Item = &str> {
     let whole = copies
         .iter()
         .filter(|(_, files)| files.len() > 1 && files.contains_key(DESCRIPTION_FILE));
-    let names = whole.map(|(name, _)| name.as_str());
-    names.filter(|name| name.starts_with(SCHEDULED)).collect()
+    whole.map(|(name, _)| name.as_str())
 }
 
-/// Whether a copy with this name would be removed, since there are enough later ones.
-fn is_surplus(name: &str, scheduled: &BTreeSet<&str>, keep: usize) -> bool {
-    let oldest_kept = scheduled.iter().nth_back(keep - 1);
-    name.starts_with(SCHEDULED) && oldest_kept.is_some_and(|oldest| name < *oldest)
+/// The newest scheduled backups among these.
+fn kept<'a>(
+    names: impl Iterator<Item = &'a str>,
+    about: &Descriptions,
+    keep: usize,
+) -> BTreeSet<&'a str> {
+    let position = |name: &str| about.get(name)?.as_ref()?.position();
+    let scheduled = names.filter(|name| name.starts_with(SCHEDULED));
+    let ranked: BTreeSet<Rank<'a>> = scheduled.map(|name| (position(name), name)).collect();
+    ranked
+        .into_iter()
+        .rev()
+        .take(keep)
+        .map(|(_, name)| name)
+        .collect()
 }
 
 /// The backups to copy, the newest first. `local` has the newest last.
-fn missing<'a>(local: &'a [LocalBackup], copies: &Copies, keep: usize) -> Vec<&'a LocalBackup> {
-    let mut scheduled = whole_scheduled(copies);
+fn missing<'a>(
+    local: &'a [LocalBackup],
+    copies: &Copies,
+    about: &Descriptions,
+    keep: usize,
+) -> Vec<&'a LocalBackup> {
     let names = local.iter().map(|backup| backup.stored.name.as_str());
-    scheduled.extend(names.filter(|name| name.starts_with(SCHEDULED)));
-    let is_wanted = |backup: &&LocalBackup| !is_surplus(&backup.stored.name, &scheduled, keep);
-    let wanted = local.iter().rev().filter(is_wanted);
+    let kept = kept(whole(copies).chain(names), about, keep);
+    let is_wanted = |name: &str| !name.starts_with(SCHEDULED) || kept.contains(name);
+    let wanted = local.iter().rev().filter(|it| is_wanted(&it.stored.name));
     wanted.filter(|backup| !backup.is_copied(copies)).collect()
 }
 
-/// The copies to remove. A partial one stays as long as a whole one of its time would: a server may be sending it.
-fn surplus(copies: &Copies, keep: usize) -> Vec<&str> {
-    let scheduled = whole_scheduled(copies);
+/// The copies to remove. A partial one stays until all kept ones have later dates: a server may be sending it.
+fn surplus<'a>(copies: &'a Copies, about: &Descriptions, keep: usize) -> Vec<&'a str> {
+    let (kept, whole) = (
+        kept(whole(copies), about, keep),
+        BTreeSet::from_iter(whole(copies)),
+    );
+    let is_surplus = |name: &&str| match whole.contains(name) {
+        true => !kept.contains(name),
+        false => kept.len() == keep && kept.iter().all(|kept| name < kept),
+    };
     let names = copies.keys().map(String::as_str);
     names
-        .filter(|name| is_surplus(name, &scheduled, keep))
+        .filter(|name| name.starts_with(SCHEDULED))
+        .filter(is_surplus)
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use types::ClusterId;
 
     fn files(snapshot: u64) -> FileLengths {
         FileLengths::from([("about".to_owned(), 80), ("snapshot".to_owned(), snapshot)])
@@ -306,10 +338,26 @@ mod tests {
                 &["scheduled-3", "scheduled-2"],
             ),
         ] {
-            let missing = missing(&local, &copies(there), 2);
+            let missing = missing(&local, &copies(there), &Descriptions::new(), 2);
             let missing: Vec<String> = missing.iter().map(|backup| backup.copy_name()).collect();
             assert_eq!(missing, expected, "{there:?}");
         }
+    }
+
+    #[test]
+    fn a_copy_from_the_future_pushes_out_no_later_one() {
+        let names = ["scheduled-2040", "scheduled-2026", "scheduled-2027"];
+        let mut local = Vec::from_iter(names.iter().zip(1..).map(|(name, at)| backup(name, at)));
+        let mut about = Descriptions::new();
+        for backup in &mut local {
+            backup.stored.about.span = Some(messages::recoding::BackupSpan::EVERYTHING);
+            about.insert(backup.copy_name(), Some(backup.stored.about));
+        }
+        assert_eq!(surplus(&copies(&names), &about, 2), names[..1]);
+        assert_eq!(
+            missing(&local, &copies(&names[..1]), &about, 1),
+            [&local[2]]
+        );
     }
 
     /// The backups of another cluster, and those whose cluster is not known, are left alone.
@@ -320,7 +368,11 @@ mod tests {
         let lost = BackupDescription { cluster, ..own };
         let all = [("own", Some(own)), ("lost", Some(lost)), ("damaged", None)];
         let all = all.map(|(name, about)| (name.to_owned(), about));
-        let foreign = foreign_copies(&all.into(), own.cluster);
+        let history = ClusterHistory {
+            cluster: own.cluster,
+            incarnation: 0,
+        };
+        let foreign = foreign_copies(&all.into(), history);
         assert_eq!(Vec::from_iter(foreign), ["damaged", "lost"]);
     }
 
@@ -352,7 +404,11 @@ mod tests {
                 &["scheduled-1"],
             ),
         ] {
-            assert_eq!(surplus(&copies(there), 2), expected, "{there:?}");
+            assert_eq!(
+                surplus(&copies(there), &Descriptions::new(), 2),
+                expected,
+                "{there:?}"
+            );
         }
     }
 }

@@ -16,7 +16,7 @@ use messages::admin::BackupProgress;
 use messages::metadata::WallTime;
 use messages::recovery::RecoveryStatus;
 use metadata::Registrar;
-use metadata::raft::stored_backups;
+use metadata::raft::{ClusterHistory, stored_backups};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,7 +96,7 @@ impl BackupSchedule {
         let Some(keep) = kept_at_removal(registrar).await else {
             return Ok(Outcome::Idle);
         };
-        let removed = remove_oldest(&self.folder, keep);
+        let removed = remove_oldest(&self.folder, registrar.history()?, keep);
         removed.with_context(|| format!("removing old backups in {}", self.folder.display()))?;
         Ok(Outcome::Idle)
     }
@@ -124,7 +124,7 @@ fn is_due(status: &RecoveryStatus, every: Duration, now: WallTime) -> bool {
     lacks_keys || age.is_none_or(|age| age >= every)
 }
 
-/// `scheduled-2026-01-31-020007`. The order of names is that of their times.
+/// `scheduled-2026-01-31-020007`.
 fn name_at(now: OffsetDateTime) -> String {
     let (date, hour, minute, second) = (now.date(), now.hour(), now.minute(), now.second());
     format!("{SCHEDULED}{date}-{hour:02}{minute:02}{second:02}")
@@ -142,16 +142,13 @@ async fn write(registrar: &Registrar, name: &str) -> Result<()> {
 }
 
 /// Removes scheduled backups but for the newest ones.
-fn remove_oldest(folder: &Path, keep: usize) -> io::Result<()> {
-    let names = stored_backups(folder)?
-        .into_iter()
-        .map(|backup| backup.name);
-    let scheduled = names.filter(|name| name.starts_with(SCHEDULED));
-    let mut backups: Vec<PathBuf> = scheduled.map(|name| folder.join(name)).collect();
-    backups.sort();
+fn remove_oldest(folder: &Path, history: ClusterHistory, keep: usize) -> io::Result<()> {
+    let mut backups = stored_backups(folder)?;
+    backups.retain(|backup| backup.name.starts_with(SCHEDULED) && history.includes(&backup.about));
     let surplus = backups.len().saturating_sub(keep);
     for backup in &backups[..surplus] {
-        fs::remove_dir_all(backup)?;
+        let backup = folder.join(&backup.name);
+        fs::remove_dir_all(&backup)?;
         tracing::info!(backup = %backup.display(), "an old scheduled backup was removed");
     }
     Ok(())
@@ -164,7 +161,7 @@ mod tests {
         BackupSummary, KeptKeys, KeyFilesState, RecoveryKeyId, ServerBackups,
     };
     use time::macros::datetime;
-    use types::NodeId;
+    use types::{ClusterId, NodeId};
 
     /// A backup is due by its age, and at once if the recovery key does not reach the ring key in use.
     #[test]
@@ -208,31 +205,36 @@ mod tests {
         }
     }
 
-    /// The oldest scheduled backups go. Unfinished ones and those of operators stay.
+    /// The scheduled backups that are earliest in the cluster's history go, whatever their dates. All others stay.
     #[test]
     fn the_newest_stay() {
         let folder = tempfile::tempdir().unwrap();
-        let about = "strongroom metadata backup, format 1\n\
-                     cluster 000102030405060708090a0b0c0d0e0f\nring 1\nentry 7\n";
-        let times = [
-            datetime!(2026-12-24 09:00 UTC),
-            datetime!(2026-01-31 23:59:59 UTC),
-            datetime!(2026-12-24 10:00 UTC),
+        let future = name_at(datetime!(2040-01-31 23:59:59 UTC));
+        let backups = [
+            ("monday", "07", 0, 1, true),
+            (&future, "07", 0, 7, false),
+            ("scheduled-2026-12-23", "07", 0, 8, false),
+            ("scheduled-2026-12-24", "07", 0, 9, true),
+            ("scheduled-1970-restored", "07", 1, 2, true),
+            ("scheduled-unknown-restore", "07", 2, 3, true),
+            ("scheduled-other-cluster", "08", 0, 99, true),
+            ("scheduled-unreadable", "?", 0, 0, true),
         ];
-        let scheduled = times.map(name_at);
-        let names = ["monday", "scheduled-unfinished"];
-        for name in scheduled.iter().map(String::as_str).chain(names) {
+        for (name, cluster, restores, entry, _) in backups {
+            let (cluster, revision): (_, u64) = (cluster.repeat(16), restores << 56);
+            let about = format!(
+                "strongroom metadata backup, format 1\ncluster {cluster}\nring 1\nentry {entry}\nrevision {revision}\nchunks 1\n"
+            );
             fs::create_dir(folder.path().join(name)).unwrap();
-            if name != names[1] {
-                fs::write(folder.path().join(name).join("about"), about).unwrap();
-            }
+            fs::write(folder.path().join(name).join("about"), about).unwrap();
         }
-        remove_oldest(folder.path(), 2).unwrap();
-        let left = |name: &str| folder.path().join(name).exists();
-        assert_eq!(
-            scheduled.each_ref().map(|name| left(name)),
-            [true, false, true]
-        );
-        assert_eq!(names.map(left), [true, true]);
+        let history = ClusterHistory {
+            cluster: ClusterId::new([7; 16]),
+            incarnation: 1,
+        };
+        remove_oldest(folder.path(), history, 2).unwrap();
+        for (name, .., stays) in backups {
+            assert_eq!(folder.path().join(name).exists(), stays, "{name}");
+        }
     }
 }

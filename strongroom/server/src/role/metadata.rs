@@ -201,13 +201,7 @@ impl RunningMetadataServer {
         registrar.set_off_site(place.clone().map(|place| Arc::new(place) as _));
         if let Some(place) = place {
             let folder = folder.clone();
-            let cluster = self.identity.cluster;
-            BackupCopier {
-                folder,
-                place,
-                cluster,
-            }
-            .start(registrar);
+            BackupCopier { folder, place }.start(registrar);
         }
         BackupSchedule::start(folder, registrar);
     }

@@ -62,7 +62,9 @@ impl BackupSource {
             Some(url) => find_in_s3(url.parse()?).await?,
             None => find_in_folder(at)?,
         };
-        backups.sort_by_key(|found| std::cmp::Reverse((found.about.written, found.about.entry)));
+        backups.sort_by_key(|FoundBackup { about, .. }| {
+            std::cmp::Reverse((about.position(), about.written, about.entry))
+        });
         if named.is_none() {
             for name in store.begun() {
                 if backups.iter().all(|found| found.name != name) {
@@ -83,6 +85,17 @@ impl BackupSource {
             "{} has backups of several clusters: name one of them",
             at.display()
         );
+        // Either a clock was wrong, or a later restore did not know of the chosen backup's.
+        let rival = backups.iter().find(|FoundBackup { about, .. }| {
+            about.written > chosen.about.written && about.incarnation() < chosen.about.incarnation()
+        });
+        if let (None, Some(rival)) = (&named, rival) {
+            bail!(
+                "{} has a later date, but {} was written after more restores: name one of them with --backup",
+                store.address(&rival.name),
+                store.address(&chosen.name)
+            );
+        }
         Ok(Self {
             store,
             backups,
