@@ -17,6 +17,7 @@ use crate::placement::disk_weights::DiskWeights;
 use crate::placement::group_planner;
 use crate::placement::group_planner::{NewGroups, can_hold_group};
 use crate::placement::racks::{Rack, Racks};
+use crate::placement::spread::Together;
 use std::collections::BTreeMap;
 use types::id::{DiskId, NodeId};
 use types::placement::{Disk, Group, GroupMember};
@@ -113,6 +114,17 @@ fn fitting_domains(domains: &[usize], profile: Profile) -> Option<Profile> {
         candidate_codes(profile).find(|(data, parity)| can_hold_group(domains, *data, *parity))?;
     let few = |count: usize| u8::try_from(count).expect("no more than a profile's");
     Profile::new(few(data), few(parity), profile.class()).ok()
+}
+
+/// How far groups of a fallback profile can spread, whichever domain they avoid.
+pub(super) fn reachable_spread<'d>(
+    disks: impl Iterator<Item = &'d Disk>,
+    fallback: Profile,
+    racks: &Racks,
+) -> Option<Together> {
+    let domains = FailureDomains::of(disks.filter(|disk| disk.class == fallback.class()), racks);
+    let without = |lost| Together::least(&domains.without(lost, racks).all(), fallback, racks);
+    (0..domains.0.len()).map(without).reduce(Together::at_least)
 }
 
 /// Plans fallback groups for `profile` beside the existing groups, so that uploads go on whichever domain is lost: first

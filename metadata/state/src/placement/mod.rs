@@ -8,6 +8,8 @@ pub mod move_planner;
 pub mod rack_outage;
 pub mod racks;
 pub mod replacement_planner;
+#[cfg(test)]
+mod rest;
 pub mod shared_servers;
 pub mod slot_layout;
 pub mod spread;

@@ -12,6 +12,7 @@
 //! makes a group less crowded, or the fuller of two disks emptier without crowding a group, so the moves come to an end.
 
 use crate::placement::disk_weights::{DiskLoad, is_fallback};
+use crate::placement::fallback_profile::reachable_spread;
 use crate::placement::group_planner::shuffle_rank;
 pub use crate::placement::slot_layout::SlotLayout;
 use crate::placement::spread::Together;
@@ -253,14 +254,25 @@ impl<'a> MovePlanner<'a> {
     }
 
     fn spread(&mut self) {
+        let (layout, mut reachable) = (self.layout, HashMap::new());
+        let staying = layout
+            .disks
+            .iter()
+            .filter(|it| !layout.drained.contains(&it.id));
         for group in self.layout.groups.values() {
             if !self.may_move(group) {
                 continue;
             }
             let mut goal = self.chooser.best(group.profile);
-            // A fallback group keeps away from one rack or server on purpose.
             if is_fallback(group.profile) {
                 goal.on_server = goal.on_server.max(group.profile.parity_shards());
+                // It avoids one rack or server on purpose. If it spreads there, a new group has to take its place. So it
+                // does that only for the sake of its data.
+                if layout.weights.slot_size(group) == 0 {
+                    let find = || reachable_spread(staying.clone(), group.profile, layout.racks);
+                    let reachable = reachable.entry(group.profile).or_insert_with(find);
+                    goal = goal.at_least(reachable.unwrap_or(goal));
+                }
             }
             let mut crowded = self.chooser.crowded_slots(group, goal).into_iter();
             let next = crowded.find_map(|slot| {
