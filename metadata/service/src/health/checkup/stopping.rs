@@ -10,6 +10,8 @@ use messages::checkup::{Checkup, GatewayState, ReplicaProgress};
 use messages::metadata::MetadataError;
 use messages::stopping::{StopAnswer, StopHarm, StopObstacle, StopQuestion};
 use metadata_state::placement::disk_weights::is_fallback;
+use metadata_state::placement::racks::Racks;
+use metadata_state::placement::spread::Together;
 use metadata_state::store::Store;
 use metadata_state::tables::NODES;
 use std::collections::BTreeSet;
@@ -28,6 +30,8 @@ struct Situation<'a> {
     in_maintenance: Vec<NodeId>,
     checkup: &'a Checkup,
     disks: &'a [Disk],
+    /// Those of `disks` that slots can move to.
+    usable: &'a [Disk],
     groups: Vec<&'a Group>,
     spare: SpareDisks<'a>,
 }
@@ -48,6 +52,7 @@ impl Health {
         // A shard that was left out a moment ago counts.
         self.fleet.invalidate_tally().await;
         let tally = self.fleet.tally().await?;
+        let usable = self.fleet.usable_disks().await?;
         let read = |store: &Store, _: &PlacementIndex| {
             let (maintenances, mut servers) = (Maintenances::read(store)?, Vec::new());
             for row in NODES.entries(store, &[]) {
@@ -82,6 +87,7 @@ impl Health {
             in_maintenance: planned.map(|(node, _)| *node).collect(),
             checkup: &checkup,
             disks: &placement.disks,
+            usable: &usable,
             groups: placement.groups.values().collect(),
             spare: &|group, away| {
                 tally
@@ -146,10 +152,18 @@ impl Situation<'_> {
             .map(|lacking| StopObstacle {
                 harm: StopHarm::Unreadable { lacking },
                 unavoidable: self.stops_one_storage_server()
-                    && harmed()
-                        .all(|(group, _)| count(group, &own) > group.profile.parity_shards()),
+                    && harmed().all(|(group, _)| {
+                        count(group, &own) > group.profile.parity_shards()
+                            && !self.can_spread(group.profile)
+                    }),
             });
         (spare.iter().map(|(_, spare)| *spare).min(), obstacle)
+    }
+
+    /// Whether rebalancing can make the groups of a profile tolerate the loss of any server.
+    fn can_spread(&self, profile: Profile) -> bool {
+        Together::least(self.usable, profile, &Racks::default()).on_server
+            <= profile.parity_shards()
     }
 
     fn uploads(&self) -> Vec<StopObstacle> {
@@ -278,6 +292,7 @@ mod tests {
                 ..Checkup::default()
             },
             disks: &disks,
+            usable: &disks,
             groups: vec![&group],
             spare: &|group, away| Some(2 - i32::try_from(count(group, away)).unwrap()),
         });
@@ -296,6 +311,38 @@ mod tests {
             .map(word)
             .collect::<Vec<_>>()
             .join(" ")
+    }
+
+    /// The first server of a growing cluster still has all data. Waiting helps once there are enough other servers.
+    #[test]
+    fn data_that_has_yet_to_spread_is_worth_waiting_for() {
+        let disk = |(id, node)| Disk {
+            id: DiskId::new(id),
+            node: NodeId::new(node),
+            class: DiskClass::Flash,
+        };
+        let disks = Vec::from_iter((1..).zip([1, 1, 1, 2, 3]).map(disk));
+        let members = disks[..3].iter().map(|disk| GroupMember {
+            disk: disk.id,
+            joined: Epoch(1),
+        });
+        let group =
+            group_planner::group(GroupId::new(1), "2+1".parse().unwrap(), members.collect());
+        for (usable, unavoidable) in [(&disks[..3], true), (&disks[..], false)] {
+            let answer = decide(Situation {
+                question: &StopQuestion {
+                    servers: vec![NodeId::new(1)],
+                    ..StopQuestion::default()
+                },
+                in_maintenance: Vec::new(),
+                checkup: &Checkup::default(),
+                disks: &disks,
+                usable,
+                groups: vec![&group],
+                spare: &|_, _| Some(-2),
+            });
+            assert_eq!(answer.obstacles[0].unavoidable, unavoidable);
+        }
     }
 
     /// Servers may stop unless clients would notice. What is broken or in maintenance counts as stopped.
