@@ -1,4 +1,4 @@
-//! How long the writes of one writer take. Reading it never waits for the disk.
+//! How long the writes of one writer take, and whether they find room. Reading it never waits for the disk.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,6 +17,7 @@ pub struct WriteTimer(Mutex<Writes>);
 struct Writes {
     running_since: Option<Instant>,
     slices: VecDeque<Slice>,
+    is_full: bool,
 }
 
 /// The writes that have ended within a [`SLICE`].
@@ -53,6 +54,15 @@ impl WriteTimer {
         let sums = recent.map(|it| (it.seconds, it.squared_seconds));
         let (seconds, squared) = sums.reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))?;
         Some(Duration::try_from_secs_f64(squared / seconds).unwrap_or_default())
+    }
+
+    /// Whether writes are refused for lack of space.
+    pub fn is_full(&self) -> bool {
+        self.writes().is_full
+    }
+
+    pub fn set_full(&self, is_full: bool) {
+        self.writes().is_full = is_full;
     }
 
     fn writes(&self) -> MutexGuard<'_, Writes> {

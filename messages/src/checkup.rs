@@ -64,6 +64,9 @@ pub struct ReplicaCheck {
     pub leader: bool,
     /// Whether its disk has no room for proposals.
     pub full: bool,
+    /// Whether its audit trail has no room. It still counts for the quorum.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub trail_full: bool,
     pub state: ReplicaProgress,
 }
 
@@ -147,7 +150,8 @@ impl Checkup {
     pub fn is_metadata_full(&self) -> bool {
         let voters = || self.replicas.iter().filter(|replica| replica.voter);
         let full = voters().filter(|voter| voter.full).count();
-        full > 0 && 2 * full >= voters().count() || voters().any(|it| it.leader && it.full)
+        full > 0 && 2 * full >= voters().count()
+            || voters().any(|it| it.leader && (it.full || it.trail_full))
     }
 }
 

@@ -112,6 +112,7 @@ fn checkups_stay_the_same() {
         voter: true,
         leader: false,
         full: false,
+        trail_full: false,
         state,
     };
     let flapping = |(part, remedy)| Flapping {

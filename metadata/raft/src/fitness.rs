@@ -34,6 +34,9 @@ pub(crate) struct Standing {
     pub(crate) volume_ms: Option<u64>,
     /// Whether it was unsound lately.
     pub(crate) resting: bool,
+    /// Whether its audit trail has no room. Its log may still have some.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub(crate) trail_full: bool,
 }
 
 /// What is known about a server.
@@ -85,6 +88,10 @@ impl PeerHealth {
         self.standing.as_ref().is_some_and(|it| it.resting)
     }
 
+    pub(crate) fn is_full(&self) -> bool {
+        !self.room || self.standing.as_ref().is_some_and(|it| it.trail_full)
+    }
+
     fn complaints(&self) -> impl Iterator<Item = &Complaint> {
         self.standing.iter().flat_map(|it| &it.vitals.complaints)
     }
@@ -99,7 +106,7 @@ impl VoterHealth<'_> {
     ) -> Option<(UnfitReason, BTreeSet<u64>)> {
         let own = self.known.get(&leader)?;
         let why = match self.lasting_symptom(leader) {
-            _ if !own.room => UnfitReason::Full,
+            _ if own.is_full() => UnfitReason::Full,
             Some(symptom) => UnfitReason::Unsound(symptom),
             None if !self.is_right(own.wall_ms) => UnfitReason::Clock,
             None => return None,
@@ -146,7 +153,7 @@ impl VoterHealth<'_> {
     /// The voters that are fit to lead.
     fn fit(&self) -> BTreeSet<u64> {
         let is_fit = |(id, one): &(u64, &PeerHealth)| {
-            one.room && self.is_right(one.wall_ms) && self.symptom(*id, |_| true).is_none()
+            !one.is_full() && self.is_right(one.wall_ms) && self.symptom(*id, |_| true).is_none()
         };
         self.of().filter(is_fit).map(|(id, _)| id).collect()
     }
@@ -257,6 +264,22 @@ mod tests {
         }
     }
 
+    /// Full audit trails decide who leads, but never stop the log.
+    #[test]
+    fn a_leader_with_a_full_trail_gives_way() {
+        let mut full = standing(1, &[], false);
+        full.standing.as_mut().unwrap().trail_full = true;
+        let judged = VoterHealth {
+            voters: &[1, 2, 3].into(),
+            known: &[(1, full.clone()), (2, full), (3, PeerHealth::WELL)].into(),
+        };
+        assert_eq!(
+            judged.successors(1, Duration::ZERO),
+            Some((UnfitReason::Full, [3].into()))
+        );
+        assert!(!judged.most_are_full());
+    }
+
     /// A volume's time in milliseconds, complaints with their peers and seconds, and whether the server rests.
     fn standing(
         volume_ms: u64,
@@ -277,6 +300,7 @@ mod tests {
             vitals,
             volume_ms: Some(volume_ms),
             resting,
+            trail_full: false,
         });
         PeerHealth {
             standing,

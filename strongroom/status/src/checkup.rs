@@ -178,6 +178,11 @@ fn replica(check: &ReplicaCheck) -> Option<Finding> {
             "has an almost full disk; free some space there",
         )
         .fault(),
+        _ if check.trail_full => finding(
+            "A metadata server is full",
+            "has no room for its audit trail; free some space there",
+        )
+        .fault(),
         ReplicaProgress::Behind(_) | ReplicaProgress::Restoring => {
             finding("A metadata server has not caught up", &state).fault()
         }
@@ -387,6 +392,7 @@ mod tests {
                 voter: true,
                 leader: id == 1,
                 full: false,
+                trail_full: false,
                 state: ReplicaProgress::Current,
             };
             let mut checkup = Checkup {

@@ -120,6 +120,19 @@ async fn power_cuts_lose_no_answered_record() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_full_trail_notices_room_without_an_append() {
+    let disk = SimDisk::new(5);
+    let trail = open_on(&disk).await.unwrap();
+    disk.set_capacity(ByteCount::new(0));
+    trail.append(record(0)).await.unwrap_err();
+    for (capacity, is_full) in [(0, true), (1 << 30, false)] {
+        disk.set_capacity(ByteCount::new(capacity));
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+        assert_eq!(trail.timer().is_full(), is_full);
+    }
+}
+
 /// A disk that fails or is full refuses records. Once it works again, the trail goes on and is whole.
 #[tokio::test]
 async fn failures_are_answered_and_pass() {

@@ -20,6 +20,7 @@ use metadata_raft::frame_file::{self, FrameError, FrameFile, FrameFileKind};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{broadcast, mpsc, watch};
 use types::{ByteCount, ByteOffset};
 
@@ -28,6 +29,8 @@ const FRAME: usize = 1 << 20;
 /// So many files of the trail still fit on the disk when a new one begins. The metadata log needs this room: without
 /// an audit the cluster refuses requests, and without a log it loses its servers.
 const FILES_LEFT: u64 = 4;
+/// Between two looks at a full disk.
+const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The file that is written, and where its next frame goes.
 struct OpenTrailFile {
@@ -80,7 +83,7 @@ impl TrailWriter {
         mut incoming: mpsc::Receiver<Append>,
         timer: Arc<WriteTimer>,
     ) {
-        while let Some(first) = incoming.recv().await {
+        while let Some(first) = self.next_append(&mut incoming, &timer).await {
             let length = |append: &Append| append.records.iter().map(Vec::len).sum::<usize>();
             let mut bytes = length(&first);
             let mut appends = vec![first];
@@ -93,6 +96,7 @@ impl TrailWriter {
             let timed = timer.begin();
             let written = self.write(&appends).await;
             drop(timed);
+            timer.set_full(written.as_ref().is_err_and(disk::is_full));
             let written = written.map_err(|error| TrailError::Disk(error.to_string()));
             self.report(written.as_ref().err());
             for done in appends.into_iter().filter_map(|append| append.done) {
@@ -103,6 +107,25 @@ impl TrailWriter {
         if let Some(open) = self.file.take() {
             self.trim(&open.file, open.at).await;
         }
+    }
+
+    /// A full server may get no more calls, so it has to look for room by itself.
+    async fn next_append(
+        &self,
+        incoming: &mut mpsc::Receiver<Append>,
+        timer: &WriteTimer,
+    ) -> Option<Append> {
+        while timer.is_full() {
+            match tokio::time::timeout(ROOM_INTERVAL, incoming.recv()).await {
+                Ok(next) => return next,
+                Err(_) => timer.set_full(!self.has_room().await.unwrap_or(false)),
+            }
+        }
+        incoming.recv().await
+    }
+
+    async fn has_room(&self) -> io::Result<bool> {
+        Ok(self.disk.free_space().await?.get() >= (1 + FILES_LEFT) * self.file_size.get())
     }
 
     /// Logs when the trail fails, and when it works again.
@@ -158,8 +181,7 @@ impl TrailWriter {
     async fn next_file(&mut self) -> io::Result<OpenTrailFile> {
         let disk = Arc::clone(&self.disk);
         let disk = disk.as_ref();
-        let free = disk.free_space().await?.get();
-        if free < (1 + FILES_LEFT) * self.file_size.get() {
+        if !self.has_room().await? {
             return Err(io::Error::new(
                 io::ErrorKind::StorageFull,
                 "the disk has too little space",

@@ -106,6 +106,7 @@ impl OwnStanding {
                 .flatten()
                 .map(millis),
             resting: state.last_unsound.is_some_and(|at| at.elapsed() < rest),
+            trail_full: state.timers.iter().any(|timer| timer.is_full()),
         }
     }
 

@@ -63,6 +63,7 @@ impl RaftNode {
             voter: member.voter,
             leader: member.leader,
             full: member.full,
+            trail_full: false,
             state: ReplicaProgress::Silent,
         };
         let id = member.node.get();
@@ -74,6 +75,7 @@ impl RaftNode {
                     .await,
                 ReplicaProgress::Current,
             );
+            check.trail_full = self.peers.own.standing().trail_full;
             return check;
         }
         let (link, deadline) = (
@@ -86,6 +88,7 @@ impl RaftNode {
         {
             let applied = condition.applied.unwrap_or_else(|| self.stored_by(id));
             check.full = !condition.room;
+            check.trail_full = condition.standing.as_ref().is_some_and(|it| it.trail_full);
             check.state = match (condition.lost(), wanted.saturating_sub(applied)) {
                 (Some(_), _) => ReplicaProgress::Restoring,
                 (None, 0) => ReplicaProgress::Current,

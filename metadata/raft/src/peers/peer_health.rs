@@ -416,7 +416,7 @@ fn difference(one: u64, other: u64) -> i64 {
 fn report_health<'k>(known: impl Iterator<Item = (&'k u64, &'k PeerHealth)>) {
     for (id, one) in known {
         let server = id.to_string();
-        let full = if one.room { 0.0 } else { 1.0 };
+        let full = u8::from(one.is_full());
         metrics::gauge!("strongroom_metadata_disk_full", "server" => server.clone()).set(full);
         metrics::gauge!("strongroom_metadata_wall_clock_ahead_seconds", "server" => server)
             .set(one.wall_ms as f64 / 1000.0);

@@ -263,6 +263,7 @@ mod tests {
             voter: true,
             leader: id == 11,
             full: false,
+            trail_full: false,
             state: if broken.contains(&id) {
                 ReplicaProgress::Behind(5)
             } else {
