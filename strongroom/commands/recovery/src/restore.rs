@@ -113,6 +113,10 @@ async fn restore(options: &Options) -> Result<()> {
     write_line(
         "keys     under a new root key in root.key; to keep that outside: strongroom root-key",
     )?;
+    write_line(
+        "check    objects that were deleted or replaced since the backup are listed again, but may be unreadable: \
+         strongroom unreadable",
+    )?;
     write_line(&format!(
         "then     on each storage server and gateway: strongroom metadata point --config FILE {}={}, and restart it. \
          Check that all is well; only then: strongroom metadata release",

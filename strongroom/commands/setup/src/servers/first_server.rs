@@ -9,6 +9,7 @@ use host::stdout::write_line;
 use messages::admin::ServerRole;
 use server::role::metadata_args::MetadataArgs;
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use types::{ClusterId, HostAddress, NodeId};
 
@@ -58,9 +59,7 @@ impl Options {
     /// The address for load balancers: the given one, or else that of an earlier server, moved to this machine.
     fn health_address(&self, earlier: Option<&HostAddress>) -> Option<HostAddress> {
         let moved = |earlier: &HostAddress| match (earlier, self.listen.clone()) {
-            (HostAddress::Ip(any), _) if any.ip().is_unspecified() || any.ip().is_loopback() => {
-                earlier.clone()
-            }
+            (HostAddress::Ip(any), _) if is_of_every_machine(any.ip()) => earlier.clone(),
             (_, HostAddress::Ip(own)) => std::net::SocketAddr::new(own.ip(), earlier.port()).into(),
             (_, HostAddress::Name { name, .. }) => HostAddress::Name {
                 name,
@@ -152,6 +151,11 @@ impl FirstServer<'_> {
             home.connection_file().display()
         ))
     }
+}
+
+/// Other loopback addresses stand for the machines of a cluster on one host.
+fn is_of_every_machine(ip: IpAddr) -> bool {
+    ip.is_unspecified() || ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST
 }
 
 /// Refuses an address that other servers cannot connect to.
