@@ -1,6 +1,7 @@
 //! The authority: a key that signs certificates, and its own certificate, which all servers trust.
 
 use crate::identity::{Identity, Role, is_unreserved_name};
+use crate::peer_certificate::PeerCertificate;
 use crate::tls::Credentials;
 use crate::token::JoinToken;
 use messages::admin::ServerRole;
@@ -8,6 +9,7 @@ use rcgen::string::Ia5String;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, CertifiedIssuer, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
+    SubjectPublicKeyInfo,
 };
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
@@ -27,6 +29,8 @@ const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(3650);
 const CERTIFICATE_LIFETIME: Duration = DAY.saturating_mul(825);
 /// For certificates that servers renew automatically.
 const RENEWED_CERTIFICATE_LIFETIME: Duration = DAY.saturating_mul(90);
+/// Short, so that the holder goes on to an ordinary renewal, which the cluster decides and records.
+const REISSUED_CERTIFICATE_LIFETIME: Duration = DAY.saturating_mul(7);
 
 /// Why an authority cannot be loaded, or a certificate not be issued.
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +53,8 @@ pub enum AuthorityError {
     /// The key and the certificate do not belong together.
     #[error("the authority's key does not belong to its certificate")]
     Key,
+    #[error("this is no certificate of a storage server, gateway or operator of this cluster")]
+    NotReissued,
 }
 
 /// The authority of one cluster.
@@ -198,15 +204,48 @@ impl Authority {
         Ok(params.signed_by(&parsed.public_key, &self.issuer)?.pem())
     }
 
+    /// Issues a certificate again with today's dates. It keeps its key, by which the cluster admits or refuses it.
+    ///
+    /// # Errors
+    /// When another authority has issued it, or it is of a role whose access ends with its certificate. Metadata servers
+    /// sign their own.
+    pub fn reissue(&self, old_pem: &[u8]) -> Result<String, AuthorityError> {
+        let read = || {
+            let old = CertificateDer::from_pem_slice(old_pem).ok()?;
+            let holder = PeerCertificate::parse(&old).ok()?;
+            let last_moment = UnixTime::since_unix_epoch(Duration::from_millis(holder.expires.0));
+            let is_renewed = matches!(
+                holder.identity.role,
+                Role::Storage | Role::Gateway | Role::Operator
+            );
+            (is_renewed && self.was_valid(&old, last_moment)).then_some((holder, public_key(&old)?))
+        };
+        let (
+            PeerCertificate {
+                identity, names, ..
+            },
+            key,
+        ) = read().ok_or(AuthorityError::NotReissued)?;
+        let usages = extended_key_usages(identity.role);
+        let params = certificate_params(&identity, &names, usages, REISSUED_CERTIFICATE_LIFETIME)?;
+        Ok(params
+            .signed_by(&SubjectPublicKeyInfo::from_der(&key)?, &self.issuer)?
+            .pem())
+    }
+
     /// Whether the authority has issued this certificate, and it is valid now for calling servers.
     pub fn has_issued(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.was_valid(certificate, UnixTime::now())
+    }
+
+    fn was_valid(&self, certificate: &CertificateDer<'_>, at: UnixTime) -> bool {
         let mut roots = RootCertStore::empty();
         let verifier = roots.add(self.certificate.clone()).ok().and_then(|()| {
             let builder = crate::provider::client_verifier(Arc::new(roots));
             builder.build().ok()
         });
         verifier.is_some_and(|verifier| {
-            let verified = verifier.verify_client_cert(certificate, &[], UnixTime::now());
+            let verified = verifier.verify_client_cert(certificate, &[], at);
             verified.is_ok()
         })
     }
@@ -371,6 +410,47 @@ fn validity_period(valid: Duration) -> (time::OffsetDateTime, time::OffsetDateTi
 mod tests {
     use super::*;
     use crate::IdentityError;
+
+    /// A certificate from the past or the future gets new dates and nothing else. Forged ones, and auditors, get none.
+    #[test]
+    fn a_reissued_certificate_differs_only_in_its_dates() {
+        let [ours, other] =
+            [(); 2].map(|()| Authority::load(&Authority::generate().unwrap()).unwrap());
+        let der = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+        for (issuer, role, days, is_reissued) in [
+            (&ours, Role::Storage, -120, true),
+            (&ours, Role::Gateway, 70, true),
+            (&ours, Role::Operator, -120, true),
+            (&other, Role::Storage, -120, false),
+            (&ours, Role::Auditor, -120, false),
+            (&ours, Role::Joiner, -120, false),
+            (&ours, Role::Metadata, -120, false),
+        ] {
+            let identity = Identity::server(ClusterId::new([7; 16]), role, NodeId::new(3));
+            let mut params = certificate_params(
+                &identity,
+                &["s3.test".to_owned()],
+                extended_key_usages(role),
+                DAY,
+            )
+            .unwrap();
+            params.not_before += time::Duration::days(days);
+            params.not_after += time::Duration::days(days);
+            let old = params
+                .signed_by(&KeyPair::generate().unwrap(), &issuer.issuer)
+                .unwrap()
+                .pem();
+            let new = ours.reissue(old.as_bytes());
+            assert_eq!(new.is_ok(), is_reissued, "{role} {days}");
+            let Ok(new) = new else { continue };
+            assert!(ours.has_issued(&der(&new)) && !ours.has_issued(&der(&old)));
+            let [old, new] = [old, new].map(|pem| PeerCertificate::parse(&der(&pem)).unwrap());
+            assert_eq!(
+                (old.identity, old.key, old.names),
+                (new.identity, new.key, new.names)
+            );
+        }
+    }
 
     /// A certificate contains the identity of its holder. That of the authority contains none.
     #[test]

@@ -15,6 +15,7 @@
 extern crate host;
 
 mod access_keys;
+mod certificates;
 mod classes;
 mod data_disks;
 mod description;
@@ -147,6 +148,7 @@ pub fn run(options: Options) -> Result<()> {
             minutes,
             force,
         } => {
+            certificates::reissue_for_operator(&read(&file)?, target)?;
             let (wanted, mut plan) = make_plan(&file, target)?;
             plan.steps.retain_mut(|step| match &mut step.action {
                 steps::Action::MayStop { patience, .. } => {
@@ -213,6 +215,8 @@ fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan:
     let mut plan = plan::plan(&wanted, state.as_ref());
     plan.steps.splice(..0, shut_out);
     if let Some(state) = &state {
+        plan.steps
+            .splice(..0, certificates::plan(&wanted, state, target)?);
         let disks = layout_check::FutureDisks::new(&wanted, state);
         disks.check_drains()?;
         let (step, notes) = disks.plan_profile()?;

@@ -1,7 +1,7 @@
 //! Does the steps of a plan, by the same commands as an operator does them by hand.
 
 use super::access_keys;
-use super::steps::{Action, ClusterOrigin, Input, NUMBER, Step};
+use super::steps::{Action, ClusterOrigin, Input, Issuer, NUMBER, Step};
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
@@ -10,6 +10,8 @@ use host::connection_file::ConnectionFile;
 use host::files::{self, FileAccess};
 use host::stdout::write_line;
 use messages::AdminService;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -110,9 +112,22 @@ pub(super) fn run_with_input(
         }
         Input::Text(file) => Zeroizing::new(files::read_text(file)?.into_bytes()),
         Input::Keys { key, target_key } => access_keys::credentials(key, target_key)?,
+        Input::Reissued { issuer, old } => Zeroizing::new(reissue(issuer, old)?.into_bytes()),
         Input::Token(_) => bail!("only the cluster makes a token"),
     };
     run_there(shell, command, &input)
+}
+
+/// The certificate with new dates. Fails unless this machine's clock agrees with them.
+pub(super) fn reissue(issuer: &Issuer, old: &str) -> Result<String> {
+    let printed = run_there(&issuer.shell, &issuer.command, old.as_bytes())?;
+    let new = CertificateDer::from_pem_slice(&printed).context("reading the new certificate")?;
+    ensure!(
+        ca::PeerCertificate::parse(&new)?.valid,
+        "the clocks of {} and of this machine differ; set them first",
+        issuer.machine
+    );
+    Ok(ca::to_pem(&new))
 }
 
 /// Runs a command of this program, and returns what it prints.

@@ -4,7 +4,10 @@ use super::description::{ClusterDescription, CommandTemplates, Machine};
 use super::perform::{run_there, stream_there};
 use super::steps::quoted;
 use anyhow::{Context, Result};
+use ca::PeerCertificate;
 use messages::admin::ServerRole;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use std::io::Read;
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -22,8 +25,7 @@ pub(super) struct Server<'a> {
     pub(super) role: ServerRole,
 }
 
-/// The servers on the machines that can be reached, and the names of the other machines.
-pub(super) fn reach(wanted: &ClusterDescription) -> (Vec<Server<'_>>, Vec<&str>) {
+pub(super) fn servers_of(wanted: &ClusterDescription) -> Vec<Server<'_>> {
     let commands = &wanted.commands;
     let all = wanted.machines.iter().flat_map(|machine| {
         let roles = machine.roles.iter();
@@ -33,7 +35,12 @@ pub(super) fn reach(wanted: &ClusterDescription) -> (Vec<Server<'_>>, Vec<&str>)
             role,
         })
     });
-    let mut all: Vec<_> = all.collect();
+    all.collect()
+}
+
+/// The servers on the machines that can be reached, and the names of the other machines.
+pub(super) fn reach(wanted: &ClusterDescription) -> (Vec<Server<'_>>, Vec<&str>) {
+    let mut all = servers_of(wanted);
     let failed = on_each(&all, |server| {
         Ok(server.run("true").is_err().then_some(server.machine))
     });
@@ -79,7 +86,7 @@ pub(super) fn listens(address: &types::HostAddress) -> bool {
 }
 
 impl Server<'_> {
-    fn fill(&self, template: &str) -> String {
+    pub(super) fn fill(&self, template: &str) -> String {
         CommandTemplates::fill(template, self.machine, self.role)
     }
 
@@ -110,6 +117,21 @@ impl Server<'_> {
         Ok(String::from_utf8_lossy(&names)
             .lines()
             .any(|name| name == config))
+    }
+
+    pub(super) fn certificate_file(&self) -> String {
+        format!("{}/server.pem", self.data())
+    }
+
+    /// The certificate in the server's folder, unverified. `None` if there is none, or the machine cannot be asked.
+    pub(super) fn certificate(&self) -> Option<(CertificateDer<'static>, PeerCertificate)> {
+        let file = quoted(&self.certificate_file());
+        let script =
+            format!("test -e {file} && sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' {file}");
+        let pem = self.as_user(&["sh", "-c", &script]).ok()?;
+        let certificate = CertificateDer::from_pem_slice(&pem).ok()?;
+        let holder = PeerCertificate::parse(&certificate).ok()?;
+        Some((certificate, holder))
     }
 
     pub(super) fn service(&self, template: &str) -> Result<()> {

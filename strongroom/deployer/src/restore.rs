@@ -312,6 +312,8 @@ fn rejoin(wanted: &ClusterDescription, reached: &Reached<'_>, target: &Cluster) 
     });
     let mut plan = plan::rejoin(wanted, &state, &joining);
     plan.steps.splice(..0, shut_out);
+    plan.steps
+        .splice(..0, super::certificates::plan(wanted, &state, target)?);
     super::names::add_steps(&mut plan, wanted, Some(&state), &target.server_names()?);
     perform::perform(&plan.steps, target, AGAIN)?;
     warn(&plan.notes);

@@ -67,6 +67,19 @@ pub(super) enum Input {
         key: PathBuf,
         target_key: PathBuf,
     },
+    /// This certificate in PEM, with new dates.
+    Reissued {
+        issuer: Issuer,
+        old: String,
+    },
+}
+
+/// The command with which a metadata server's machine gives a certificate new dates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Issuer {
+    pub(super) machine: String,
+    pub(super) shell: String,
+    pub(super) command: String,
 }
 
 /// As an operator does the step by hand.
@@ -97,6 +110,18 @@ impl fmt::Display for Step {
                         "here: write a private file `credentials`, with the key of {key} as the profile [{SOURCE_PROFILE}] and that of {target_key} as [{TARGET_PROFILE}]"
                     )?;
                     write!(f, "{machine}: {command} <credentials")
+                }
+                Input::Reissued { issuer, .. } => {
+                    writeln!(
+                        f,
+                        "here: save that certificate, without its key, as old.pem"
+                    )?;
+                    writeln!(
+                        f,
+                        "{}: {} <old.pem >new.pem",
+                        issuer.machine, issuer.command
+                    )?;
+                    write!(f, "{machine}: ({command}) <new.pem")
                 }
                 Input::Token(role) => {
                     let role = ca::Role::from(*role);

@@ -8,7 +8,7 @@ use client::{MetadataRouter, ROLE_REFUSED, RemoteMetadata};
 use futures::future::join;
 use host::connection_file::ConnectionFile;
 use host::files;
-use host::pem_files::credentials;
+use host::pem_files::{certificate_chain, credentials, ensure_in_date};
 use host::process_end::spawn_abandonable;
 use host::runtime::block_on;
 use host::server_addresses::ServerAddresses;
@@ -77,11 +77,14 @@ impl Cluster {
         let ConnectionFile { operator, ca, .. } = self.connection_file()?;
         let own = credentials(&operator, &operator, &ca)?;
         let identity = Identity::from_certificate(&own.certificate())?;
+        ensure_in_date(&own, &operator)?;
         Ok((own, identity))
     }
 
+    /// A certificate that is out of date tells it, too.
     pub fn cluster_id(&self) -> Result<types::ClusterId> {
-        Ok(self.caller()?.1.cluster)
+        let chain = certificate_chain(&self.connection_file()?.operator)?;
+        Ok(Identity::from_certificate(&chain[0])?.cluster)
     }
 
     /// The server at an admin address that the operator has written down.

@@ -19,12 +19,13 @@ use anyhow::{Context, Result, ensure};
 use ca::{CertificateRequest, Credentials, PeerCertificate};
 use futures::future::BoxFuture;
 use host::files;
+use host::pem_files::ensure_in_date;
 use jobs::{Failure, Job, Jobs, Outcome, Schedule, Turn};
 use messages::EnrolmentService;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use zeroize::Zeroizing;
@@ -96,8 +97,8 @@ impl Job<()> for Renewal {
             },
         );
         // Somebody may set the clock at any time.
-        if !certificate.is_valid() {
-            log_invalid(&certificate.file);
+        if let Err(error) = ensure_in_date(&certificate.credentials, &certificate.file) {
+            tracing::error!("{error}");
             // The next step tries again, even if the clock is right by then.
             self.checked = None;
         } else if self.checked.is_some_and(|at| at.elapsed() < interval) {
@@ -120,22 +121,7 @@ impl Job<()> for Renewal {
     }
 }
 
-fn log_invalid(file: &Path) {
-    tracing::error!(
-        file = %file.display(),
-        now = %time::OffsetDateTime::now_utc(),
-        "this server's certificate is not valid at the time that its clock shows: other servers refuse it, and it refuses \
-         theirs. Check the clock"
-    );
-}
-
 impl RenewableCertificate {
-    /// Whether it is valid by this machine's clock.
-    fn is_valid(&self) -> bool {
-        let holding = PeerCertificate::parse(&self.credentials.certificate());
-        holding.is_ok_and(|holding| holding.valid)
-    }
-
     /// Renews the certificate if it is due. Returns whether it did.
     async fn renew_if_due(&self, signer: &Signer) -> Result<bool> {
         let own = self.credentials.certificate();

@@ -11,7 +11,7 @@ use ca::{Credentials, Identity, Role};
 use client::RemoteMetadata;
 use host::background_task::BackgroundTask;
 use host::metadata_connection::{address_book, connect_metadata};
-use host::pem_files::credentials;
+use host::pem_files::{credentials, ensure_in_date};
 use host::server_addresses::ServerAddresses;
 use jobs::Jobs;
 use messages::UpkeepService;
@@ -133,6 +133,10 @@ impl CommonArgs {
         let credentials = credentials(&certificate, &key, &required("ca", self.ca)?)?;
         let identity = Identity::from_certificate(&credentials.certificate())
             .with_context(|| format!("in {}", certificate.display()))?;
+        // It starts all the same, since the clock may yet be set.
+        if let Err(error) = ensure_in_date(&credentials, &certificate) {
+            tracing::error!("{error}");
+        }
         let node = match identity.node {
             Some(node) if identity.role == role => node,
             _ => bail!(

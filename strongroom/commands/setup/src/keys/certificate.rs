@@ -7,7 +7,7 @@
 //! server was removed.
 
 use anyhow::{Result, ensure};
-use ca::{CertificateAndKey, Identity, Role};
+use ca::{Authority, CertificateAndKey, Identity, Role};
 use clap::ValueEnum;
 use host::files;
 use host::server_folder::ServerFolder;
@@ -16,10 +16,12 @@ use metadata::server_secrets::ServerSecrets;
 use root_key::Patience;
 use server::certificates::operator_certificates::leave_for_report;
 use server::role::metadata::load_authority;
+use std::io::{self, Read};
 use std::path::PathBuf;
-use types::NodeId;
+use types::{ClusterId, NodeId};
 
 const USUAL_DAYS: u32 = 90;
+const MAX_PEM_BYTES: u64 = 1 << 20;
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -31,6 +33,16 @@ pub struct Options {
         default_value = "strongroom-data"
     )]
     data: PathBuf,
+    /// Instead, read a certificate that is out of date from standard input, and print it with new dates
+    #[arg(long, conflicts_with = "holder")]
+    reissue: bool,
+    #[command(flatten)]
+    holder: Option<NewHolder>,
+}
+
+#[derive(clap::Args)]
+#[group(id = "holder")]
+struct NewHolder {
     /// The role of its holder
     #[arg(long, value_name = "ROLE")]
     role: IssuedRole,
@@ -60,6 +72,22 @@ enum IssuedRole {
 }
 
 pub fn run(options: Options) -> Result<()> {
+    let home = ServerFolder::at(&options.data)?;
+    match options.holder {
+        Some(holder) if !options.reissue => make(&home, &holder),
+        _ => reissue(&home),
+    }
+}
+
+/// The cluster is not told, so the certificate counts only if the old one did.
+fn reissue(home: &ServerFolder) -> Result<()> {
+    let mut old = Vec::new();
+    io::stdin().take(MAX_PEM_BYTES).read_to_end(&mut old)?;
+    let (authority, _) = open_authority(home)?;
+    write_line(authority.reissue(&old)?.trim_end())
+}
+
+fn make(home: &ServerFolder, options: &NewHolder) -> Result<()> {
     let role = match options.role {
         IssuedRole::Storage => Role::Storage,
         IssuedRole::Gateway => Role::Gateway,
@@ -67,9 +95,8 @@ pub fn run(options: Options) -> Result<()> {
         IssuedRole::Monitor => Role::Monitor,
         IssuedRole::Auditor => Role::Auditor,
     };
-    let home = ServerFolder::at(&options.data)?;
-    let issued = issue(&home, role, options.node, options.days, &options.name)?;
-    leave_for_report(&home, &issued.certificate_pem)?;
+    let issued = issue(home, role, options.node, options.days, &options.name)?;
+    leave_for_report(home, &issued.certificate_pem)?;
     files::write_pair(&options.out, &issued.key_pem, &issued.certificate_pem)?;
     let (out, node) = (options.out.display(), options.node.number());
     if options.days < USUAL_DAYS && matches!(role, Role::Operator | Role::Monitor) {
@@ -98,19 +125,24 @@ fn issue(
     let is_server = matches!(role, Role::Storage | Role::Gateway);
     ensure!(
         home.is_dev() || !is_server,
-        "{} is not the folder of `strongroom dev`; servers of other clusters join with `strongroom token create`",
+        "{} is not the folder of `strongroom dev`; servers of other clusters join with `strongroom token create`, \
+         and a certificate that is out of date needs --reissue",
         home.folder().display()
     );
-    let keys = host::runtime::block_on(root_key::open(home, Patience::Command))?;
-    let provider = seal::provider::default();
-    let owner = ServerSecrets::owner(&keys.secrets)?;
-    let secrets = ServerSecrets::open(&keys, &*provider, owner.cluster, owner.node)?;
-    let holder = Identity::server(owner.cluster, role, number);
-    let authority = load_authority(home, &secrets)?;
+    let (authority, cluster) = open_authority(home)?;
+    let holder = Identity::server(cluster, role, number);
     Ok(match is_server {
         true => authority.server_files(&holder, names)?,
         false => authority.client_files(&holder, days)?,
     })
+}
+
+fn open_authority(home: &ServerFolder) -> Result<(Authority, ClusterId)> {
+    let keys = host::runtime::block_on(root_key::open(home, Patience::Command))?;
+    let provider = seal::provider::default();
+    let owner = ServerSecrets::owner(&keys.secrets)?;
+    let secrets = ServerSecrets::open(&keys, &*provider, owner.cluster, owner.node)?;
+    Ok((load_authority(home, &secrets)?, owner.cluster))
 }
 
 #[cfg(test)]
@@ -120,21 +152,20 @@ mod tests {
     use host::pem_files::credentials;
     use metadata::server_secrets::AuthorityKey;
     use root_key::write_server_secrets;
-    use types::ClusterId;
 
     /// Operators that are made in a metadata server's folder have numbers, which tell them apart.
     #[test]
     fn operators_have_numbers() {
         let folder = tempfile::tempdir().unwrap();
         let home = ServerFolder::at(folder.path()).unwrap();
-        let made = ca::Authority::generate().unwrap();
+        let made = Authority::generate().unwrap();
         files::write(
             &home.ca(),
             made.certificate_pem.as_bytes(),
             FileAccess::Public,
         )
         .unwrap();
-        let key = ca::Authority::load(&made).unwrap().key();
+        let key = Authority::load(&made).unwrap().key();
         let secrets = ServerSecrets {
             authority: Some(AuthorityKey::new(key)),
             ..ServerSecrets::random()
