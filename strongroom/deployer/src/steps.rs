@@ -82,10 +82,26 @@ pub(super) struct Issuer {
     pub(super) command: String,
 }
 
+impl Action {
+    fn is_irreversible(&self) -> bool {
+        let Self::Here(words) = self else {
+            return false;
+        };
+        let words = Vec::from_iter(words.iter().map(String::as_str));
+        matches!(
+            words[..],
+            ["server", "rm" | "revoke", ..] | ["metadata" | "disk", "remove", ..]
+        )
+    }
+}
+
 /// As an operator does the step by hand.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "# {}", self.about)?;
+        if self.action.is_irreversible() {
+            writeln!(f, "# This cannot be undone.")?;
+        }
         match &self.action {
             Action::Here(arguments) => {
                 let words: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();

@@ -7,10 +7,10 @@
 
 use super::data_disks::DataDisks;
 use super::description::{ClusterDescription, ROLES};
-use super::remote::{Server, listens, on_each};
+use super::remote::{Server, listens, on_each, servers_of};
 use super::state::{ClusterState, KnownServer};
 use super::steps::{Action, Step};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use messages::admin::ServerRole;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ClusterId, DiskId, NodeId};
@@ -37,6 +37,8 @@ pub(super) fn shut_out_lost_servers(
         let is_lost = |_: &_| !server.listens() && server.is_installed().is_ok_and(|it| !it);
         Ok(known.filter(is_lost).map(|known| (server, known.node)))
     })?;
+    let lost_nodes = lost.iter().flatten().map(|(_, node)| *node).collect();
+    refuse_moved(wanted, state, cluster, &lost_nodes)?;
     let mut steps = Vec::new();
     for (server, node) in lost.into_iter().flatten() {
         let mut step = |what: &str, words: [&str; 2]| {
@@ -87,6 +89,14 @@ pub(super) fn shut_out_lost_servers(
             continue;
         };
         if let Some(at) = state.servers.iter().position(|known| known.node == *node) {
+            ensure!(
+                state
+                    .find(found.server.machine, ServerRole::Storage)
+                    .is_some()
+                    || !found.server.is_installed()?,
+                "{machine} has {disk} of {node}, but cannot join to adopt it: {} holds a server",
+                found.server.data()
+            );
             state.servers.remove(at);
             steps.push(Step {
                 about: format!("{machine}: has {disk} of {node}, which is gone and is revoked"),
@@ -104,4 +114,42 @@ pub(super) fn shut_out_lost_servers(
             .push(disk);
     }
     Ok(steps)
+}
+
+/// A server under another address looks like a lost one and a new one. Its certificate tells who it is.
+fn refuse_moved(
+    wanted: &ClusterDescription,
+    state: &ClusterState,
+    cluster: ClusterId,
+    lost: &BTreeSet<NodeId>,
+) -> Result<()> {
+    let (mut new, mut strangers) = (Vec::new(), Vec::from_iter(&state.servers));
+    for server in servers_of(wanted) {
+        match state.find(server.machine, server.role) {
+            // An empty machine may have taken over its address.
+            Some(known) if lost.contains(&known.node) => {}
+            Some(known) => strangers.retain(|it| it.node != known.node),
+            None => new.push(server),
+        }
+    }
+    new.retain(|server| strangers.iter().any(|it| it.role == server.role));
+    let moved = |server: Server<'_>| {
+        let held = server.certificate()?.1.identity;
+        let known = strangers
+            .iter()
+            .find(|it| (held.cluster, held.node) == (cluster, Some(it.node)))?;
+        let (name, node, address) = (&server.machine.name, known.node, known.address.as_ref()?);
+        Some(format!("\n  {name} has {node}, which joined as {address}"))
+    };
+    let moved = String::from_iter(
+        on_each(&new, |server| Ok(moved(server)))?
+            .into_iter()
+            .flatten(),
+    );
+    ensure!(
+        moved.is_empty(),
+        "the file gives servers other addresses, and `deploy` cannot move a server. Give these machines \
+         their old `host` again:{moved}"
+    );
+    Ok(())
 }

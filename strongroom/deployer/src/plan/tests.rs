@@ -110,6 +110,8 @@ fn only_the_difference_is_done() {
     );
     state.disks[1] = disk(2, "/srv/b", 0, true);
     assert_eq!(commands(&plan(&drained, Some(&state))), ["disk remove 2"]);
+    let shown = plan(&drained, Some(&state)).steps[0].to_string();
+    assert!(shown.contains("cannot be undone"));
 
     let moved = change(&|two| two.rack = Some("b".to_owned()));
     let steps = commands(&plan(&moved, Some(&present())));
