@@ -36,6 +36,8 @@ pub(super) struct ClusterState {
     /// Those of `members` that only answer reads.
     pub(super) readers: BTreeSet<NodeId>,
     pub(super) disks: Vec<KnownDisk>,
+    /// The shards on each removed disk that its server still has open, by server and folder.
+    pub(super) removed: BTreeMap<(NodeId, String), u64>,
     /// Those of `disks` that were admitted as spinning.
     pub(super) spinning: BTreeSet<DiskId>,
     /// Of the disks that serve.
@@ -142,6 +144,8 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         let (used, free) = (disk.used.get(), disk.free.get());
         (disk.disk, DiskSpace { used, free })
     });
+    let removed = reports().filter(|disk| disk.removed);
+    let removed = removed.filter_map(|it| Some(((it.node?, it.folder.clone()?), it.shards)));
     let answered = status.as_ref().filter(|status| status.health.is_some());
     let profile = answered.map(|status| status.profile);
     let has_groups = slots.disks.iter().any(|disk| disk.slots > 0);
@@ -155,6 +159,7 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         admin: target.connection_file()?.admin,
         settings: Some(settings),
         space: space.collect(),
+        removed: removed.collect(),
         profile,
         // Servers of earlier builds do not name their profiles.
         profiles: match slots.profiles.is_empty() && has_groups {

@@ -343,7 +343,11 @@ impl<'h> Site<'h> {
         self.describe(Some(DRAINED));
         wait_until("the disk is drained and removed", 2 * SOON, || {
             self.hall.run(&["deploy", "apply", &self.file]);
-            self.hall.run(&["deploy", "plan", &self.file]) == AS_THE_FILE_SAYS
+            // The writer's lease may keep shards on the removed disk. This test pulls it all the same.
+            let plan = self.json(&["deploy", "plan", &self.file]);
+            let mut notes = plan["notes"].as_array().unwrap().iter();
+            plan["steps"] == serde_json::json!([])
+                && notes.all(|note| note.as_str().unwrap().contains("shows no shards"))
         });
         self.disks.retain(|disk| *disk != DRAINED);
         self.describe(None);

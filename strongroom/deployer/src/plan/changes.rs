@@ -95,9 +95,43 @@ impl Planner<'_> {
             return false;
         }
         self.may_stop(machine, node);
+        self.configure_disks(machine, node, state, &format!("gets {}", new.join(", ")));
+        self.admit(machine);
+        let restart = self.commands.restart.clone();
+        self.service("restarts", &restart, (machine, role));
+        true
+    }
+
+    /// Writes the file's folders into a storage server's configuration, except those whose drain has ended. Disks that the
+    /// file leaves out stay.
+    pub(super) fn configure_disks(
+        &mut self,
+        machine: &Machine,
+        node: NodeId,
+        state: &ClusterState,
+        change: &str,
+    ) {
+        let role = ServerRole::Storage;
+        let own = || state.disks.iter().filter(|disk| disk.node == node);
+        let is_needed = |folder: &str| {
+            machine.drain.iter().all(|drained| drained != folder)
+                || own().any(|disk| disk.folder.as_deref() == Some(folder))
+                || state
+                    .removed
+                    .get(&(node, folder.to_owned()))
+                    .is_some_and(|shards| *shards > 0)
+        };
         let config = format!("{}/storage.toml", self.commands.data(machine, role));
         let [flash, spinning] = DiskClass::ALL.map(|class| {
-            let folders = machine.folders(class).into_iter();
+            let listed = machine
+                .folders(class)
+                .into_iter()
+                .filter(|it| is_needed(it));
+            let of_class = own().filter(|disk| state.class_of(disk.disk) == class);
+            let unlisted = of_class
+                .filter_map(|disk| disk.folder.as_ref())
+                .filter(|it| !machine.disks.contains(it));
+            let folders = listed.chain(unlisted.map(String::as_str));
             Vec::from_iter(folders.map(|folder| format!("\"{folder}\""))).join(", ")
         });
         // Earlier builds refuse a file with this key.
@@ -112,12 +146,8 @@ impl Planner<'_> {
             self.commands.as_user(&["grep", "-q", line, &config]),
             self.commands.as_user(&["sed", "-i", &edit, &config])
         );
-        let about = format!("{}: {} in its configuration", machine.name, new.join(", "));
+        let about = format!("{}: its configuration {change}", machine.name);
         self.there(about, (machine, role), command, Input::Nothing);
-        self.admit(machine);
-        let restart = self.commands.restart.clone();
-        self.service("restarts", &restart, (machine, role));
-        true
     }
 
     /// Points the operator's commands at the gateways.

@@ -20,6 +20,7 @@ impl Planner<'_> {
                 (true, true, 0) => {
                     let about = format!("{}: {folder} is empty and leaves the cluster", machine.name);
                     self.here(about, &["disk", "remove", &number]);
+                    self.await_deletion(machine, folder);
                 }
                 (true, true, slots) => self.plan.notes.push(format!(
                     "{}: {folder} ({name}) still has {slots} slots to move; apply the file again once it has none",
@@ -33,6 +34,51 @@ impl Planner<'_> {
                 (false, false, _) => {}
             }
         }
+        self.close_removed(machine, node, state);
+    }
+
+    /// Readers with an older group table may still need the shards that have moved.
+    fn await_deletion(&mut self, machine: &Machine, folder: &str) {
+        self.plan.notes.push(format!(
+            "{}: apply the file again once `strongroom disk ls` shows no shards in {folder}",
+            machine.name
+        ));
+    }
+
+    /// Takes the folders of removed, empty disks out of their server's configuration.
+    fn close_removed(&mut self, machine: &Machine, node: NodeId, state: &ClusterState) {
+        let mut empty = Vec::new();
+        for folder in &machine.drain {
+            match state.removed.get(&(node, folder.clone())) {
+                Some(0) => empty.push(folder.as_str()),
+                Some(_) => self.await_deletion(machine, folder),
+                None => {}
+            }
+        }
+        if empty.is_empty() {
+            return;
+        }
+        let own = Vec::from_iter(state.disks.iter().filter(|disk| disk.node == node));
+        if own.is_empty() || own.iter().any(|disk| disk.folder.is_none()) {
+            return self.plan.notes.push(format!(
+                "{}: keeps {} open while its other disks are missing. If it has none, set leaving = true",
+                machine.name,
+                empty.join(", ")
+            ));
+        }
+        self.may_stop(machine, node);
+        self.configure_disks(machine, node, state, &format!("loses {}", empty.join(", ")));
+        let commands = self.commands;
+        self.service(
+            "restarts",
+            &commands.restart,
+            (machine, ServerRole::Storage),
+        );
+        self.plan.notes.push(format!(
+            "{}: after its restart, unmount {}, and delete that from the file",
+            machine.name,
+            empty.join(", ")
+        ));
     }
 
     /// Takes a machine's servers out of the cluster, as far as that is possible now.

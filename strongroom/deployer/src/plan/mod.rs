@@ -5,7 +5,7 @@
 //! a server is missing  token, join, disks, start; a metadata server becomes a member
 //! a disk is missing    configuration, admit, restart, rebalance
 //! another setting      settings set
-//! `drain`              disk drain, disk remove once it is empty
+//! `drain`              disk drain, disk remove once it has no slots; configuration, restart once it has no shards
 //! `leaving`            as above for all its disks, then server rm
 //! a disk of a revoked server is in a machine: disk adopt, restart
 //! another certificate  copied to the gateway, which reads it by itself

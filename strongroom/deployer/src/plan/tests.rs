@@ -143,6 +143,25 @@ fn only_the_difference_is_done() {
     );
 }
 
+/// A removed disk leaves its server's configuration once it has no shards. A disk that the file forgets does not.
+#[test]
+fn a_drain_ends_with_the_configuration() {
+    let (drained, mut state) = (wanted("drain = ['/srv/b']"), present());
+    state.disks[1] = disk(3, "/srv/forgotten", 100, false);
+    let folder = (NodeId::new(2), "/srv/b".to_owned());
+    state.removed.insert(folder.clone(), 5);
+    assert!(plan(&drained, Some(&state)).steps.is_empty());
+    state.removed.insert(folder, 0);
+    let steps = commands(&plan(&drained, Some(&state)));
+    assert_eq!((steps.len(), &*steps[0]), (3, "MayStop"), "{steps:#?}");
+    assert!(
+        steps[1].contains(r#"disks = ["/srv/a", "/srv/forgotten"]"#),
+        "{steps:#?}"
+    );
+    state.removed.clear();
+    assert!(plan(&drained, Some(&state)).steps.is_empty());
+}
+
 /// The first spinning disks get groups, once. A disk stays in the class with which it was admitted.
 #[test]
 fn spinning_disks_are_admitted_and_laid_out() {
