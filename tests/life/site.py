@@ -105,6 +105,8 @@ class Site:
         # It has the ARN of the role that people sign in to.
         self.role_file = Path(f"{name}-role.txt")
         self.clients: dict[str, S3] = {}
+        # The variables that give new processes another clock.
+        self.clock: dict[str, str] = {}
 
     @property
     def servers(self) -> list[str]:
@@ -146,6 +148,7 @@ class Site:
     def environment(self, operator: int = 1, level: int = 0) -> dict[str, str]:
         profile = "profile.toml" if operator == 1 else "second.toml"
         return SHORT_WAITS | {
+            **self.clock,
             "PATH": os.environ["PATH"],
             "LIFE_PROGRAM": str(self.program),
             "STRONGROOM_CLUSTER": str(self.folder / "operator" / profile),

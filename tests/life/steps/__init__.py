@@ -7,6 +7,7 @@ from ..life import Life
 from . import (  # noqa: F401 - importing a file declares its steps
     access,
     backups,
+    clocks,
     datasets,
     destruction,
     directories,
@@ -63,6 +64,7 @@ KINDS = {
     "drains": Kind(1),
     "directories": Kind(0, ("access", "labels", "backups"), every=7),
     "mounts": Kind(0, ("datasets", "access", "labels", "shards", "erasure"), every=12),
+    "clocks": Kind(0, ("locks", "versions", "backups", "servers"), every=13),
 }
 # These are taken at the end of a life, in this order, for as long as one can be.
 ENDING = (

@@ -1,0 +1,91 @@
+"""What a site has to outlive: months without power, wrong clocks, and a changed address."""
+
+import contextlib
+import struct
+import time
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from ..findings import Promise
+from ..life import Life
+from ..model import Bucket, Name
+from ..site import Site, shell
+from .backups import is_at_rest
+from .faults import deploy, must_tolerate
+from .objects import clear, versions
+from .table import step
+
+SHIM = Path(__file__).parents[2] / "src/clock.c"
+
+
+def resting(life: Life) -> list[str]:
+    return [name for name in life.working() if is_at_rest(life, name)]
+
+
+@step("clocks", 2, resting)
+def start_months_ahead(life: Life, name: str) -> None:
+    """All certificates have expired. Once the clocks are right again, all are from the future."""
+    site = life.sites[name]
+    life.await_good(name)
+    with clocks_ahead(site, 120, site.servers):
+        deploy(life, name)
+    deploy(life, name)
+    life.halls[name].is_recovering = True
+    must_tolerate(life, name)
+
+
+def retainable(life: Life) -> Iterator[tuple[Bucket, str, int]]:
+    return (it for it in versions(life) if it[0].has_lock and is_at_rest(life, it[0].site))
+
+
+@step("clocks", 4, retainable)
+def retain_under_wrong_clocks(life: Life, bucket: Bucket, key: str, index: int) -> None:
+    """The metadata servers believe that the date has passed. The judge reads the version again."""
+    site, name = life.sites[bucket.site], Name(key, version_id=bucket.history[key][index])
+    retention = {"Mode": "COMPLIANCE", "RetainUntilDate": datetime.now(UTC) + timedelta(days=30)}
+    version = {"Key": key, "VersionId": name.version_id}
+    with clocks_ahead(site, 31, [it for it in site.servers if "metadata" in it]):
+        must_tolerate(life, bucket.site)
+        response = life.s3(bucket, "put_object_retention", Retention=retention, **version)
+    must_tolerate(life, bucket.site)
+    clear(response)
+    bucket.retained.add(name)
+    # The right date reaches the rows with the next tick.
+    time.sleep(3)
+    life.s3(bucket, "delete_object", **version)
+
+
+@step("clocks", 1, resting)
+def change_address(life: Life, name: str) -> None:
+    """The file gives a machine another address. That is refused, and costs no server."""
+    site = life.sites[name]
+    life.await_good(name)
+    file, old = site.folder / "cluster.toml", site.address("node3")
+    file.write_text(file.read_text().replace(f'"{old}"', f'"{old}3"'))
+    site.service("stop", "node3/storage")
+    answer = site.run(f"deploy apply {name}/cluster.toml --minutes 1")
+    if answer.ok or answer.out:
+        life.end(Promise.KEPT, "a new address costs no server", answer.text[-500:], name)
+    site.describe()
+    site.service("start", "node3/storage")
+    life.halls[name].is_recovering = True
+    must_tolerate(life, name)
+
+
+@contextlib.contextmanager
+def clocks_ahead(site: Site, days: int, servers: list[str]) -> Iterator[None]:
+    """Restarts the servers before and after. Commands have their clock; S3 clients do not."""
+    library, file = Path("clock.so").absolute(), Path("clock").absolute()
+    if not library.exists():
+        shell("cc", "-shared", "-fPIC", SHIM, "-o", library)
+    file.write_bytes(struct.pack("qq", days * 86400, 1000))
+    site.service("kill", *servers)
+    site.record(f"{site.name}: clocks are {days} days ahead")
+    site.clock = {"LD_PRELOAD": str(library), "STRONGROOM_TEST_CLOCK": str(file)}
+    site.service("start", *servers)
+    yield
+    site.service("kill", *servers)
+    site.record(f"{site.name}: clocks are right")
+    site.clock = {}
+    site.service("start", *servers)
