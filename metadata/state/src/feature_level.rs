@@ -60,7 +60,7 @@
 //!         operators may give up objects whose data is lost
 //!         condemned runs wait for their disks in one queue for each group
 //!         directories may give roles and labels
-//! 10      ticks record the date, and a retention also lasts until its date
+//! 10      ticks record the date, and a retention also lasts until its date; lifecycle rules note when they were set
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it

@@ -424,6 +424,23 @@ fn wrong_clocks_delete_nothing_early() {
     }
 }
 
+#[test]
+fn clocks_that_jump_past_a_date_delete_nothing() {
+    let mut rule = days("", 1);
+    rule.expiration = Some(Expiration::Date(START_MS + 3 * DAY_MS));
+    let mut trial = Trial::new(Versioning::Unversioned, vec![rule]);
+    trial.world.machine.tick_at(WallTime(START_MS), 1000);
+    trial.set_rules();
+    trial.put("object");
+    for (hours, ahead_days, left) in [(24, 90, 1), (25, 0, 1), (24, 0, 0)] {
+        trial.pass(hours);
+        trial.wall_ms += ahead_days * DAY_MS;
+        trial.walk();
+        trial.wall_ms -= ahead_days * DAY_MS;
+        assert_eq!(trial.found().len(), left);
+    }
+}
+
 /// Time during which the cluster is down counts only once operators add it.
 /// Method: wall clocks move on by a week, and cluster time does not.
 #[test]

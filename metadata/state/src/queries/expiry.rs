@@ -23,8 +23,8 @@ use crate::queries::versions::{self, FoundVersion, VersionCursor, newest_before}
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    HeadRow, KeptVersion, LifecyclePosition, SealedRow, TAGS, TableKey, UPLOADS, decode_upload_key,
-    prefix_end,
+    HeadRow, KeptVersion, LIFECYCLES, LifecyclePosition, SealedRow, TAGS, TableKey, UPLOADS,
+    decode_upload_key, prefix_end,
 };
 use ages::Ages;
 use bytes::Bytes;
@@ -184,6 +184,9 @@ impl ExpiryRules<'_> {
             rules: self,
             rows,
             ages: Ages::read(rows, self.rules)?,
+            origin: LIFECYCLES
+                .get(rows, &self.bucket)?
+                .and_then(|row| row.origin),
             expired: Vec::new(),
             changes: 0,
             read: 0,
@@ -243,6 +246,8 @@ struct PageBuilder<'r, R> {
     rules: &'r ExpiryRules<'r>,
     rows: &'r R,
     ages: Ages,
+    /// The date of cluster time 0, if it is known.
+    origin: Option<WallTime>,
     expired: Vec<ExpiredVersion>,
     /// Rows that removing them changes.
     changes: usize,
@@ -383,9 +388,17 @@ impl<R: Rows> PageBuilder<'_, R> {
         match rule.expiration {
             None => false,
             Some(Expiration::Days(days)) => self.has_passed(since, days),
-            Some(Expiration::Date(date)) => date <= self.rules.wall.0,
+            Some(Expiration::Date(date)) => self.is_reached(date),
             Some(Expiration::DeleteMarkers(removed)) => removed && kind == ExpiredKind::LoneMarker,
         }
+    }
+
+    /// Cluster time must agree with the wall clock. It may lack a day, since it stands still in elections.
+    fn is_reached(&self, date: u64) -> bool {
+        let agrees = |origin: WallTime| {
+            date.saturating_sub(origin.0).saturating_sub(DAY_MS) <= self.ages.now_ms
+        };
+        date <= self.rules.wall.0 && self.origin.is_none_or(agrees)
     }
 
     /// Whether so many days and the rest of the last one have passed.

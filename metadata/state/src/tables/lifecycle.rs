@@ -20,6 +20,9 @@ pub struct LifecycleRow {
     /// Bytes of the objects and versions that were deleted for good.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub bytes: u64,
+    /// The date of cluster time 0, by the clock when the rules were set. From feature level 10 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<WallTime>,
 }
 
 /// A walk over the bucket, which finds what has expired.

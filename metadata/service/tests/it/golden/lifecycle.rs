@@ -72,6 +72,9 @@ pub(super) fn rows(golden: &mut Samples) {
         ..LifecycleRow::default()
     };
     golden.check_row("lifecycle with counts", &LIFECYCLES, &BUCKET, &row);
+    let origin = Some(WallTime(1_700_000_000_000));
+    let row = LifecycleRow { origin, ..row };
+    golden.check_row("lifecycle with origin", &LIFECYCLES, &BUCKET, &row);
     for (name, next) in [
         ("lifecycle at versions", LifecyclePosition::Versions),
         ("lifecycle at end", LifecyclePosition::End),
@@ -81,6 +84,7 @@ pub(super) fn rows(golden: &mut Samples) {
             finished: Some(WallTime(1_700_000_000_000)),
             removed: 12,
             bytes: 5 << 40,
+            origin: None,
         };
         golden.check_row(name, &LIFECYCLES, &BUCKET, &row);
     }

@@ -7,8 +7,8 @@ use crate::command::SetBucketSetting;
 use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use crate::tables::{BUCKET_SETTINGS, BUCKETS, LIFECYCLES, LifecycleRow};
-use messages::metadata::{Bucket, BucketSetting, StoredSetting};
+use crate::tables::{BUCKET_SETTINGS, BUCKETS, CLOCK, LIFECYCLES, LifecycleRow};
+use messages::metadata::{Bucket, BucketSetting, StoredSetting, WallTime};
 use types::id::BucketId;
 
 pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyResult {
@@ -42,8 +42,22 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyR
 fn note_lifecycle(txn: &mut Txn<'_>, bucket: BucketId, has_rules: bool) -> Result<(), StoreError> {
     if !has_rules {
         LIFECYCLES.delete(txn, &bucket);
-    } else if !LIFECYCLES.contains(txn, &bucket)? {
-        LIFECYCLES.put(txn, &bucket, &LifecycleRow::default());
+        return Ok(());
+    }
+    let clock = CLOCK.get(txn, &())?.unwrap_or_default();
+    let origin = clock
+        .wall
+        .map(|wall| WallTime(wall.0.saturating_sub(clock.now_ms)));
+    let row = LIFECYCLES.get(txn, &bucket)?;
+    if row.is_none() || origin.is_some() {
+        LIFECYCLES.put(
+            txn,
+            &bucket,
+            &LifecycleRow {
+                origin,
+                ..row.unwrap_or_default()
+            },
+        );
     }
     Ok(())
 }
