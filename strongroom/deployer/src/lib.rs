@@ -215,6 +215,7 @@ fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan:
     let mut plan = plan::plan(&wanted, state.as_ref());
     plan.steps.splice(..0, shut_out);
     if let Some(state) = &state {
+        take_back::refuse_former(&wanted, state)?;
         plan.steps
             .splice(..0, certificates::plan(&wanted, state, target)?);
         let disks = layout_check::FutureDisks::new(&wanted, state);

@@ -31,6 +31,8 @@ const OWN_CONNECTION: &[u8] = b"PROXY UNKNOWN\r\n";
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClusterState {
     pub(super) servers: Vec<KnownServer>,
+    /// The addresses of removed and revoked servers.
+    pub(super) former: Vec<HostAddress>,
     /// The metadata servers that are members.
     pub(super) members: BTreeSet<NodeId>,
     /// Those of `members` that only answer reads.
@@ -168,6 +170,8 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         },
         ..ClusterState::default()
     };
+    let former = servers.iter().filter(|server| server.removed);
+    state.former = Vec::from_iter(former.filter_map(|it| it.address.as_ref()?.parse().ok()));
     for server in servers.into_iter().filter(|server| !server.removed) {
         state.servers.extend(server.role.map(|role| KnownServer {
             node: server.node,

@@ -153,3 +153,22 @@ fn refuse_moved(
     );
     Ok(())
 }
+
+/// A machine that still has a revoked server cannot join, and must not get a token: it may be captured.
+pub(super) fn refuse_former(wanted: &ClusterDescription, state: &ClusterState) -> Result<()> {
+    let mut servers = servers_of(wanted);
+    servers.retain(|Server { machine, role, .. }| {
+        !machine.leaving
+            && state.find(machine, *role).is_none()
+            && state.former.contains(&machine.recorded(*role))
+    });
+    let refuse = |server: Server<'_>| {
+        ensure!(
+            !server.is_installed().is_ok_and(|is| is),
+            "{} holds a server that was removed or revoked. Delete it from the file, or reinstall its machine",
+            server.data()
+        );
+        Ok(())
+    };
+    on_each(&servers, refuse).map(drop)
+}
