@@ -204,12 +204,18 @@ impl Authority {
         Ok(params.signed_by(&parsed.public_key, &self.issuer)?.pem())
     }
 
-    /// Issues a certificate again with today's dates. It keeps its key, by which the cluster admits or refuses it.
+    /// Issues a certificate again with today's dates, and with `new_names` unless there are none. It keeps its key, by which
+    /// the cluster admits or refuses it.
     ///
     /// # Errors
-    /// When another authority has issued it, or it is of a role whose access ends with its certificate. Metadata servers
-    /// sign their own.
-    pub fn reissue(&self, old_pem: &[u8]) -> Result<String, AuthorityError> {
+    /// When another authority has issued it, it is of a role whose access ends with its certificate, or of another metadata
+    /// server than the `signer`.
+    pub fn reissue(
+        &self,
+        old_pem: &[u8],
+        signer: NodeId,
+        new_names: &[String],
+    ) -> Result<String, AuthorityError> {
         let read = || {
             let old = CertificateDer::from_pem_slice(old_pem).ok()?;
             let holder = PeerCertificate::parse(&old).ok()?;
@@ -217,7 +223,8 @@ impl Authority {
             let is_renewed = matches!(
                 holder.identity.role,
                 Role::Storage | Role::Gateway | Role::Operator
-            );
+            ) || (holder.identity.role, holder.identity.node)
+                == (Role::Metadata, Some(signer));
             (is_renewed && self.was_valid(&old, last_moment)).then_some((holder, public_key(&old)?))
         };
         let (
@@ -227,7 +234,12 @@ impl Authority {
             key,
         ) = read().ok_or(AuthorityError::NotReissued)?;
         let usages = extended_key_usages(identity.role);
-        let params = certificate_params(&identity, &names, usages, REISSUED_CERTIFICATE_LIFETIME)?;
+        let names = if new_names.is_empty() {
+            &names
+        } else {
+            new_names
+        };
+        let params = certificate_params(&identity, names, usages, REISSUED_CERTIFICATE_LIFETIME)?;
         Ok(params
             .signed_by(&SubjectPublicKeyInfo::from_der(&key)?, &self.issuer)?
             .pem())
@@ -440,7 +452,7 @@ mod tests {
                 .signed_by(&KeyPair::generate().unwrap(), &issuer.issuer)
                 .unwrap()
                 .pem();
-            let new = ours.reissue(old.as_bytes());
+            let new = ours.reissue(old.as_bytes(), NodeId::new(1), &[]);
             assert_eq!(new.is_ok(), is_reissued, "{role} {days}");
             let Ok(new) = new else { continue };
             assert!(ours.has_issued(&der(&new)) && !ours.has_issued(&der(&old)));

@@ -418,6 +418,9 @@ service! {
         /// Says in which rack a server stands. `None`: it is not known.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn set_rack(node: NodeId, rack: Option<String>) -> ();
+        /// Records where a server is now. Below level 10, only the members of the log can move.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn set_address(node: NodeId, address: types::HostAddress) -> ();
         /// Gives a server a name, or removes its name.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn name_server(node: NodeId, name: Option<String>) -> ();

@@ -353,6 +353,7 @@ fn member_calls(line: &Line) {
     send(line.revoke_server(NODE));
     send(line.let_in(vec![NODE]));
     send(line.set_rack(NODE, Some("a".into())));
+    send(line.set_address(NODE, "10.0.0.4:9100".parse().unwrap()));
     send(line.healing_status());
     send(line.may_stop(super::checkup::question()));
     send(line.set_maintenance(

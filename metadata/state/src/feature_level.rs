@@ -215,6 +215,8 @@ pub const QUEUED_DELETIONS: u32 = 9;
 pub const DIRECTORIES: u32 = 9;
 /// Ticks record the date, and a retention also lasts until its date.
 pub const DATED_TICKS: u32 = 10;
+/// A server may get another address.
+pub const MOVED_SERVERS: u32 = 10;
 
 /// The level of the cluster half.
 ///

@@ -87,7 +87,8 @@ async fn open(
 pub struct AddressBook {
     /// Where they are written, for error messages; empty if that does not help anybody.
     written_in: Arc<str>,
-    addresses: Arc<RwLock<BTreeMap<NodeId, HostAddress>>>,
+    /// Each server's addresses so far. The last is the present one.
+    addresses: Arc<RwLock<BTreeMap<NodeId, Vec<HostAddress>>>>,
 }
 
 impl AddressBook {
@@ -101,15 +102,23 @@ impl AddressBook {
 
     /// Sets the address of a server.
     pub fn set(&self, node: NodeId, address: impl Into<HostAddress>) {
-        let mut book = self.addresses.write();
-        book.insert(node, address.into());
+        let (mut book, address) = (self.addresses.write(), address.into());
+        let known = book.entry(node).or_default();
+        known.retain(|it| *it != address);
+        known.push(address);
+    }
+
+    fn has_left(&self, node: NodeId, address: &HostAddress) -> bool {
+        let book = self.addresses.read();
+        let known = book.get(&node).and_then(|all| all.split_last());
+        known.is_some_and(|(_, former)| former.contains(address))
     }
 }
 
 impl AddressResolver for AddressBook {
     fn resolve(&self, node: NodeId) -> Option<HostAddress> {
         let book = self.addresses.read();
-        book.get(&node).cloned()
+        book.get(&node)?.last().cloned()
     }
 
     fn connect(
@@ -123,7 +132,7 @@ impl AddressResolver for AddressBook {
 }
 
 /// The configured addresses of servers, and for other servers the addresses that the cluster reports. A configured
-/// address takes precedence, because networks differ.
+/// address takes precedence, because networks differ, until the cluster reports a move away from it.
 pub struct FallbackAddresses {
     configured: Arc<dyn AddressResolver>,
     discovered: AddressBook,
@@ -137,13 +146,23 @@ impl FallbackAddresses {
             discovered,
         }
     }
+
+    fn source(&self, node: NodeId) -> &dyn AddressResolver {
+        let is_discovered = match self.configured.resolve(node) {
+            Some(address) => self.discovered.has_left(node, &address),
+            None => self.discovered.resolve(node).is_some(),
+        };
+        if is_discovered {
+            &self.discovered
+        } else {
+            &*self.configured
+        }
+    }
 }
 
 impl AddressResolver for FallbackAddresses {
     fn resolve(&self, node: NodeId) -> Option<HostAddress> {
-        self.configured
-            .resolve(node)
-            .or_else(|| self.discovered.resolve(node))
+        self.source(node).resolve(node)
     }
 
     fn connect(
@@ -151,13 +170,7 @@ impl AddressResolver for FallbackAddresses {
         node: NodeId,
         options: SocketOptions,
     ) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
-        let only_discovered =
-            self.configured.resolve(node).is_none() && self.discovered.resolve(node).is_some();
-        if only_discovered {
-            self.discovered.connect(node, options)
-        } else {
-            self.configured.connect(node, options)
-        }
+        self.source(node).connect(node, options)
     }
 }
 
@@ -188,5 +201,21 @@ mod tests {
         let expected =
             "the host name nowhere.invalid, which is written in [metadata] of gateway.toml, cannot";
         assert!(error.starts_with(expected), "{error}");
+    }
+
+    #[test]
+    fn a_configured_address_counts_until_its_server_leaves_it() {
+        let (node, configured, reported) = (
+            NodeId::new(1),
+            AddressBook::default(),
+            AddressBook::default(),
+        );
+        let at = |host| format!("{host}:1").parse::<HostAddress>().unwrap();
+        configured.set(node, at("a"));
+        let addresses = FallbackAddresses::new(Arc::new(configured), reported.clone());
+        for (report, used) in [("b", "a"), ("c", "a"), ("a", "a"), ("b", "b"), ("a", "a")] {
+            reported.set(node, at(report));
+            assert_eq!(addresses.resolve(node), Some(at(used)));
+        }
     }
 }

@@ -1,21 +1,20 @@
-//! Gives new dates to certificates that are out of date, after months without power or a start under wrong clocks.
+//! Reissues certificates: after months without power, a start under wrong clocks, or a change of address.
 //!
-//! No server accepts a connection from their holders. So the old certificate goes to a metadata server's machine over SSH,
+//! Their holders may reach no server. So the old certificate goes to a metadata server's machine over SSH,
 //! and the new one comes back the same way. Private keys stay where they are. The operator comes first, because only the
 //! cluster can say which servers still belong to it.
 
 use super::description::ClusterDescription;
 use super::perform::reissue;
-use super::remote::{Server, on_each, servers_of};
-use super::state::ClusterState;
-use super::steps::{Action, Input, Issuer, Step, quoted};
+use super::remote::{Server, servers_of};
+use super::steps::{Input, Issuer, Step, quoted};
 use anyhow::{Context, Result};
-use ca::{PeerCertificate, Role};
+use ca::PeerCertificate;
 use cli::client::cluster::Cluster;
 use host::files;
-use host::pem_files::certificate_chain;
 use host::stdout::write_line;
 use messages::admin::ServerRole;
+use types::NodeId;
 use zeroize::Zeroizing;
 
 /// Does nothing while the operator's certificate is valid.
@@ -24,7 +23,7 @@ pub(super) fn reissue_for_operator(wanted: &ClusterDescription, target: &Cluster
         return Ok(());
     }
     let file = target.connection_file()?.operator;
-    let old = &certificate_chain(&file)?[0];
+    let old = &files::read_certificate(&file)?;
     if PeerCertificate::parse(old)?.valid {
         return Ok(());
     }
@@ -34,90 +33,79 @@ pub(super) fn reissue_for_operator(wanted: &ClusterDescription, target: &Cluster
     let key = text.split("-----BEGIN CERTIFICATE").next();
     let key = key.filter(|key| key.contains("PRIVATE KEY"));
     let key = key.with_context(|| format!("{} does not begin with its key", file.display()))?;
-    let new = reissue(&find_issuer(wanted)?, &ca::to_pem(old)).context(about)?;
+    let new = reissue(
+        &command_of(find_issuer(wanted, target)?, &[]),
+        &ca::to_pem(old),
+    )
+    .context(about)?;
     files::write_pair(&file, key, &new)
 }
 
-/// The steps for the storage servers and gateways whose certificates are out of date.
-pub(super) fn plan(
-    wanted: &ClusterDescription,
-    state: &ClusterState,
-    target: &Cluster,
-) -> Result<Vec<Step>> {
-    let mut servers = servers_of(wanted);
-    servers.retain(|server| server.role != ServerRole::Metadata);
-    let found = on_each(&servers, |server| {
-        let Some(known) = state.find(server.machine, server.role) else {
-            return Ok(None);
-        };
-        let answers = match server.role {
-            ServerRole::Storage => state
-                .disks
-                .iter()
-                .any(|it| it.node == known.node && it.folder.is_some()),
-            _ => target
-                .server_at(server.machine.recorded(server.role))?
-                .text("/healthz")
-                .is_ok(),
-        };
-        // A machine must not get new dates for somebody else's certificate.
-        let is_due = |(_, held): &(_, PeerCertificate)| {
-            !held.valid
-                && (held.identity.role, held.identity.node)
-                    == (server.role.into(), Some(known.node))
-        };
-        let held = (!answers).then(|| server.certificate()).flatten();
-        Ok(held
-            .filter(is_due)
-            .map(|(old, _)| (server, ca::to_pem(&old))))
-    })?;
-    let due = Vec::from_iter(found.into_iter().flatten());
-    if due.is_empty() {
-        return Ok(Vec::new());
-    }
-    let issuer = find_issuer(wanted)?;
-    Ok(due
-        .into_iter()
-        .map(|(server, old)| step(server, issuer.clone(), old))
-        .collect())
+pub(super) fn renew(server: Server<'_>, issuer: Server<'_>, old: &str) -> Step {
+    let (command, input) = replacement(server, issuer, old, &[]);
+    server.step(
+        "has a certificate that is out of date; it gets new dates, and restarts",
+        command,
+        input,
+    )
 }
 
-fn step(server: Server<'_>, issuer: Issuer, old: String) -> Step {
-    let (commands, machine) = (server.commands, server.machine.name.clone());
+/// A step that changes nothing. It fails for an earlier build, a wrong clock, or a root key that is out of reach.
+pub(super) fn rehearse(server: Server<'_>, old: &str) -> Step {
+    let (_, input) = replacement(server, server, old, &[]);
+    server.step("can sign its certificate", "true".to_owned(), input)
+}
+
+/// The command that gives a server its certificate again, and restarts it. Without `names` it keeps its own.
+pub(super) fn replacement(
+    server: Server<'_>,
+    issuer: Server<'_>,
+    old: &str,
+    names: &[String],
+) -> (String, Input) {
     let file = quoted(&server.certificate_file());
     let script = format!(
         "umask 077 && sed '/BEGIN CERTIFICATE/,/END CERTIFICATE/d' {file} >{file}.new && cat >>{file}.new && \
          grep -q 'END CERTIFICATE' {file}.new && sync {file}.new && mv {file}.new {file}"
     );
     let (replace, restart) = (
-        commands.as_user(&["sh", "-c", &script]),
-        server.fill(&commands.restart),
+        server.commands.as_user(&["sh", "-c", &script]),
+        server.fill(&server.commands.restart),
     );
-    let role = Role::from(server.role);
-    Step {
-        about: format!(
-            "{machine}: the {role} server's certificate is out of date; it gets new dates, and restarts"
-        ),
-        action: Action::There {
-            machine,
-            shell: server.fill(&commands.shell),
-            command: format!("{replace} && {restart}"),
-            input: Input::Reissued { issuer, old },
-        },
-    }
+    let (issuer, old) = (command_of(issuer, names), old.to_owned());
+    (
+        format!("{replace} && {restart}"),
+        Input::Reissued { issuer, old },
+    )
 }
 
-/// The first metadata server whose machine can be reached.
-fn find_issuer(wanted: &ClusterDescription) -> Result<Issuer> {
-    let can_sign =
-        |it: &Server<'_>| it.role == ServerRole::Metadata && it.is_installed().is_ok_and(|is| is);
+/// The first metadata server that is in the operator's profile, and whose machine can be reached.
+pub(super) fn find_issuer<'a>(
+    wanted: &'a ClusterDescription,
+    target: &Cluster,
+) -> Result<Server<'a>> {
+    let members = target.connection_file()?.metadata;
+    let is_member =
+        |node: NodeId| members.is_empty() || members.contains_key(&node.get().to_string());
+    let can_sign = |it: &Server<'_>| {
+        it.role == ServerRole::Metadata
+            && it
+                .certificate()
+                .and_then(|(_, held)| held.identity.node)
+                .is_some_and(is_member)
+    };
     let server = servers_of(wanted).into_iter().find(can_sign);
-    let server = server
-        .context("certificates are out of date, and no metadata server's machine can be reached")?;
-    let words = ["certificate", "--reissue", "--data", &server.data()];
-    Ok(Issuer {
-        machine: server.machine.name.clone(),
-        shell: server.fill(&server.commands.shell),
-        command: server.commands.program(&words),
-    })
+    server
+        .context("certificates have to be signed, and no metadata server's machine can be reached")
+}
+
+fn command_of(issuer: Server<'_>, names: &[String]) -> Issuer {
+    let data = issuer.data();
+    let mut words = vec!["certificate", "--reissue", "--data", &data];
+    words.extend(names.iter().flat_map(|name| ["--name", name]));
+    Issuer {
+        machine: issuer.machine.name.clone(),
+        shell: issuer.fill(&issuer.commands.shell),
+        command: issuer.commands.program(&words),
+    }
 }

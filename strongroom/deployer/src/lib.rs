@@ -7,6 +7,7 @@
 //! ```
 //!
 //! `replication/` adds the services that carry buckets to other sites. `haproxy` writes the configuration of a load balancer.
+//! `whereabouts` and `moves` follow servers to new addresses.
 //! `take_back` replaces the servers of reinstalled machines. `restore` brings the cluster of a file back after its
 //! metadata servers were lost. `upgrade` is `strongroom upgrade`, which restarts the servers of a file in turn.
 
@@ -22,6 +23,7 @@ mod description;
 mod disk_folders;
 mod haproxy;
 mod layout_check;
+mod moves;
 mod names;
 mod perform;
 mod plan;
@@ -36,6 +38,7 @@ mod take_back;
 mod targets;
 mod toml_reader;
 pub mod upgrade;
+mod whereabouts;
 
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
@@ -120,8 +123,17 @@ pub fn run(options: Options) -> Result<()> {
             ))
         }
         Action::Plan { file } => {
-            let (wanted, plan) = make_plan(&file, target)?;
-            let warnings = recovery_warnings(target, plan.replaces_ring_key)?;
+            let wanted = read_with_files(&file)?;
+            let (mut plan, mut warnings) =
+                (moves::of_metadata_servers(&wanted, target)?, Vec::new());
+            if plan.steps.is_empty() {
+                plan = make_plan(&wanted, target)?;
+                warnings = recovery_warnings(target, plan.replaces_ring_key)?;
+            } else {
+                plan.notes.push(
+                    "`apply` plans the other steps once the metadata servers have moved".to_owned(),
+                );
+            }
             if target.json {
                 let steps = plan.steps.iter();
                 let steps: Vec<_> = steps.map(|step| step.to_string()).collect();
@@ -148,8 +160,17 @@ pub fn run(options: Options) -> Result<()> {
             minutes,
             force,
         } => {
-            certificates::reissue_for_operator(&read(&file)?, target)?;
-            let (wanted, mut plan) = make_plan(&file, target)?;
+            let wanted = read_with_files(&file)?;
+            certificates::reissue_for_operator(&wanted, target)?;
+            let moves = moves::of_metadata_servers(&wanted, target)?;
+            warn(&moves.notes);
+            perform::perform(&moves.steps, target, "apply the file again")?;
+            let mut plan = make_plan(&wanted, target)?;
+            anyhow::ensure!(
+                moves.steps.is_empty()
+                    || !plan.steps.iter().any(|step| step.action.is_irreversible()),
+                "the metadata servers have moved. Some further steps cannot be undone: read `plan`, then apply the file again"
+            );
             plan.steps.retain_mut(|step| match &mut step.action {
                 steps::Action::MayStop { patience, .. } => {
                     *patience = Duration::from_secs(60 * minutes);
@@ -205,20 +226,22 @@ fn recovery_warnings(target: &Cluster, replaces_ring_key: bool) -> Result<Vec<St
     Ok(warnings)
 }
 
-fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan::Plan)> {
-    let wanted = read_with_files(file)?;
-    let mut state = state::read(target, &wanted).context("asking the cluster what there is")?;
-    let shut_out = match &mut state {
-        Some(state) => take_back::shut_out_lost_servers(&wanted, state, target.cluster_id()?)?,
-        None => Vec::new(),
-    };
-    let mut plan = plan::plan(&wanted, state.as_ref());
-    plan.steps.splice(..0, shut_out);
+fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan> {
+    let mut state = state::read(target, wanted).context("asking the cluster what there is")?;
+    let mut first = Vec::new();
+    if let Some(state) = &mut state {
+        first = moves::of_other_servers(wanted, state, target)?;
+        first.extend(take_back::shut_out_lost_servers(
+            wanted,
+            state,
+            target.cluster_id()?,
+        )?);
+    }
+    let mut plan = plan::plan(wanted, state.as_ref());
+    plan.steps.splice(..0, first);
     if let Some(state) = &state {
-        take_back::refuse_former(&wanted, state)?;
-        plan.steps
-            .splice(..0, certificates::plan(&wanted, state, target)?);
-        let disks = layout_check::FutureDisks::new(&wanted, state);
+        take_back::refuse_former(wanted, state)?;
+        let disks = layout_check::FutureDisks::new(wanted, state);
         disks.check_drains()?;
         let (step, notes) = disks.plan_profile()?;
         plan.steps.extend(step);
@@ -228,12 +251,12 @@ fn make_plan(file: &Path, target: &Cluster) -> Result<(ClusterDescription, plan:
     let known = state.as_ref().map(|_| target.server_names()).transpose()?;
     names::add_steps(
         &mut plan,
-        &wanted,
+        wanted,
         state.as_ref(),
         &known.unwrap_or_default(),
     );
-    replication::plan::add_steps(&mut plan, &wanted, target)?;
-    Ok((wanted, plan))
+    replication::plan::add_steps(&mut plan, wanted, target)?;
+    Ok(plan)
 }
 
 /// Reads a file. All its mistakes are in the error.

@@ -1,7 +1,7 @@
 //! Does the steps of a plan, by the same commands as an operator does them by hand.
 
 use super::access_keys;
-use super::steps::{Action, ClusterOrigin, Input, Issuer, NUMBER, Step};
+use super::steps::{Action, Arrival, ClusterOrigin, Input, Issuer, NUMBER, Step};
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
@@ -88,6 +88,7 @@ pub(super) fn do_step(
             may_stop::insist(target, &[*node], InMaintenance::Running, *patience)
         }
         Action::AwaitReady(admin) => await_ready(admin, target),
+        Action::SetAddresses(moved) => set_addresses(moved, target),
         Action::SetAdmin(gateways) => {
             let profile = ConnectionFile {
                 admin: gateways.clone(),
@@ -227,28 +228,70 @@ fn fetch_operator(
     fs::rename(trial.file(), &profile).with_context(|| format!("writing {}", profile.display()))
 }
 
-fn await_ready(admin: &HostAddress, target: &Cluster) -> Result<()> {
-    let (server, began) = (target.server_at(admin.clone())?, Instant::now());
-    while let Err(error) = server.text("/readyz") {
-        if began.elapsed() > START_TIMEOUT {
-            return Err(error.context("it is not ready after its restart; see its log"));
-        }
-        std::thread::sleep(POLL_INTERVAL);
+/// The profile changes last, because it tells the next plan that the move is complete.
+fn set_addresses(moved: &[Arrival], target: &Cluster) -> Result<()> {
+    let mut profile = target.connection_file()?;
+    for arrival @ Arrival {
+        node,
+        address,
+        admin,
+        ..
+    } in moved
+    {
+        until_started(|| {
+            arrival
+                .answers(target)
+                .then_some(())
+                .with_context(|| format!("{node} does not answer at {admin}; see its log"))
+        })?;
+        let member = profile.metadata.entry(node.get().to_string());
+        member.and_modify(|known| known.clone_from(address));
     }
+    let trial = target.by_file(target.file().with_added_extension("unconfirmed"));
+    // Other servers would name the old addresses.
+    let admin = match profile.metadata.is_empty() {
+        true => profile.admin.clone(),
+        false => Vec::new(),
+    };
+    ConnectionFile {
+        admin,
+        ..profile.clone()
+    }
+    .write(trial.file())?;
+    let own = target.caller()?.0;
+    let recorded = until_started(|| {
+        trial.ask_as(&own, async |servers: &RemoteMetadata| {
+            for Arrival { node, address, .. } in moved {
+                servers.set_address(*node, address.clone()).await?;
+            }
+            Ok(())
+        })
+    });
+    fs::remove_file(trial.file())?;
+    recorded?;
+    profile.write(target.file())
+}
+
+fn await_ready(admin: &HostAddress, target: &Cluster) -> Result<()> {
+    let server = target.server_at(admin.clone())?;
+    until_started(|| server.text("/readyz"))
+        .context("it is not ready after its restart; see its log")?;
     std::thread::sleep(NOTICE_TIME);
     Ok(())
 }
 
 fn await_first_server(target: &Cluster) -> Result<()> {
+    let ask = || target.ask(async |servers: &RemoteMetadata| Ok(servers.members().await?));
+    until_started(ask).context("the first metadata server does not answer; see its log")
+}
+
+fn until_started<T>(ask: impl Fn() -> Result<T>) -> Result<()> {
     let began = Instant::now();
-    loop {
-        let asked = target.ask(async |servers: &RemoteMetadata| Ok(servers.members().await?));
-        match asked {
-            Ok(_) => return Ok(()),
-            Err(error) if began.elapsed() > START_TIMEOUT => {
-                return Err(error.context("the first metadata server does not answer; see its log"));
-            }
-            Err(_) => std::thread::sleep(POLL_INTERVAL),
+    while let Err(error) = ask() {
+        if began.elapsed() > START_TIMEOUT {
+            return Err(error);
         }
+        std::thread::sleep(POLL_INTERVAL);
     }
+    Ok(())
 }

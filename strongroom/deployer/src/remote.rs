@@ -2,7 +2,7 @@
 
 use super::description::{ClusterDescription, CommandTemplates, Machine};
 use super::perform::{run_there, stream_there};
-use super::steps::quoted;
+use super::steps::{Action, Input, Step, quoted};
 use anyhow::{Context, Result};
 use ca::PeerCertificate;
 use messages::admin::ServerRole;
@@ -117,6 +117,24 @@ impl Server<'_> {
         Ok(String::from_utf8_lossy(&names)
             .lines()
             .any(|name| name == config))
+    }
+
+    pub(super) fn config_file(&self) -> String {
+        format!("{}/{}.toml", self.data(), ca::Role::from(self.role))
+    }
+
+    /// `what` is the rest of a sentence that begins with the server.
+    pub(super) fn step(&self, what: &str, command: String, input: Input) -> Step {
+        let (machine, shell) = (self.machine.name.clone(), self.fill(&self.commands.shell));
+        Step {
+            about: format!("{machine}: the {} server {what}", ca::Role::from(self.role)),
+            action: Action::There {
+                machine,
+                shell,
+                command,
+                input,
+            },
+        }
     }
 
     pub(super) fn certificate_file(&self) -> String {

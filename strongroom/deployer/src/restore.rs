@@ -302,6 +302,7 @@ fn rejoin(wanted: &ClusterDescription, reached: &Reached<'_>, target: &Cluster) 
     let mut old = of_role(&reached.installed, Metadata);
     old.retain(|server| state.find(server.machine, Metadata).is_none());
     on_each(&old, set_aside)?;
+    let moves = super::moves::of_other_servers(wanted, &mut state, target)?;
     let shut_out = take_back::shut_out_lost_servers(wanted, &mut state, target.cluster_id()?)?;
     let mut joining = reached.servers.clone();
     joining.retain(|server| {
@@ -311,9 +312,7 @@ fn rejoin(wanted: &ClusterDescription, reached: &Reached<'_>, target: &Cluster) 
         !server.machine.leaving && (server.role == Metadata || is_new || adopts)
     });
     let mut plan = plan::rejoin(wanted, &state, &joining);
-    plan.steps.splice(..0, shut_out);
-    plan.steps
-        .splice(..0, super::certificates::plan(wanted, &state, target)?);
+    plan.steps.splice(..0, moves.into_iter().chain(shut_out));
     super::names::add_steps(&mut plan, wanted, Some(&state), &target.server_names()?);
     perform::perform(&plan.steps, target, AGAIN)?;
     warn(&plan.notes);
@@ -408,7 +407,7 @@ fn operator_folder(target: &Cluster) -> Result<PathBuf> {
 
 fn point(server: Server<'_>, metadata: &str) -> Result<()> {
     let role = ca::Role::from(server.role);
-    let config = format!("{}/{role}.toml", server.data());
+    let config = server.config_file();
     server.program(&["metadata", "point", "--config", &config, metadata], &[])?;
     server.service(&server.commands.restart)?;
     write_line(&format!(

@@ -31,8 +31,8 @@ const OWN_CONNECTION: &[u8] = b"PROXY UNKNOWN\r\n";
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClusterState {
     pub(super) servers: Vec<KnownServer>,
-    /// The addresses of removed and revoked servers.
-    pub(super) former: Vec<HostAddress>,
+    /// The roles of removed and revoked servers.
+    pub(super) former: BTreeSet<ServerRole>,
     /// The metadata servers that are members.
     pub(super) members: BTreeSet<NodeId>,
     /// Those of `members` that only answer reads.
@@ -89,7 +89,22 @@ pub(super) struct DiskSpace {
     pub(super) free: u64,
 }
 
+impl KnownServer {
+    pub(super) fn recorded(&self) -> Option<HostAddress> {
+        self.address.as_ref()?.parse().ok()
+    }
+}
+
 impl ClusterState {
+    /// Whoever had that address has none afterwards.
+    pub(super) fn note_address(&mut self, node: NodeId, address: &HostAddress) {
+        for server in &mut self.servers {
+            if server.node == node || server.recorded().as_ref() == Some(address) {
+                server.address = (server.node == node).then(|| address.to_string());
+            }
+        }
+    }
+
     pub(super) fn class_of(&self, disk: DiskId) -> DiskClass {
         match self.spinning.contains(&disk) {
             true => DiskClass::Spinning,
@@ -108,10 +123,9 @@ impl ClusterState {
     pub(super) fn find(&self, machine: &Machine, role: ServerRole) -> Option<&KnownServer> {
         let address = machine.recorded(role);
         let mut of_role = self.servers.iter().filter(|server| server.role == role);
-        let found = of_role.clone().find(|server| {
-            let recorded = server.address.as_deref().and_then(|text| text.parse().ok());
-            recorded.is_some_and(|recorded: HostAddress| recorded == address)
-        });
+        let found = of_role
+            .clone()
+            .find(|server| server.recorded().as_ref() == Some(&address));
         found.or_else(|| {
             let in_profile = role == ServerRole::Gateway && self.admin.contains(&address);
             of_role.find(|server| in_profile && server.address.is_none())
@@ -171,7 +185,7 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         ..ClusterState::default()
     };
     let former = servers.iter().filter(|server| server.removed);
-    state.former = Vec::from_iter(former.filter_map(|it| it.address.as_ref()?.parse().ok()));
+    state.former = former.filter_map(|it| it.role).collect();
     for server in servers.into_iter().filter(|server| !server.removed) {
         state.servers.extend(server.role.map(|role| KnownServer {
             node: server.node,

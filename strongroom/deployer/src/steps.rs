@@ -1,6 +1,7 @@
 //! One step of a plan, and how it is printed for an operator who does it by hand.
 
 use super::access_keys::{SOURCE_PROFILE, TARGET_PROFILE};
+use cli::client::cluster::Cluster;
 use messages::admin::ServerRole;
 use std::fmt;
 use std::path::PathBuf;
@@ -42,8 +43,25 @@ pub(super) enum Action {
     MayStop { node: NodeId, patience: Duration },
     /// Waits until the server with this admin address is ready.
     AwaitReady(HostAddress),
+    /// Has the cluster record where servers are now, once they answer there.
+    SetAddresses(Vec<Arrival>),
     /// Writes the admin addresses into the operator's profile.
     SetAdmin(Vec<HostAddress>),
+}
+
+/// A server at its new address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Arrival {
+    pub(super) node: NodeId,
+    pub(super) role: ServerRole,
+    pub(super) address: HostAddress,
+    pub(super) admin: HostAddress,
+}
+
+impl Arrival {
+    pub(super) fn answers(&self, target: &Cluster) -> bool {
+        target.answers_at(self.admin.clone(), self.role.into(), self.node)
+    }
 }
 
 /// Where the state of a first metadata server comes from.
@@ -83,7 +101,7 @@ pub(super) struct Issuer {
 }
 
 impl Action {
-    fn is_irreversible(&self) -> bool {
+    pub(super) fn is_irreversible(&self) -> bool {
         let Self::Here(words) = self else {
             return false;
         };
@@ -160,6 +178,7 @@ impl fmt::Display for Step {
             Action::AwaitReady(admin) => {
                 write!(f, "here: wait until /readyz at {admin} answers 200")
             }
+            Action::SetAddresses(_) => write!(f, "here: only `deploy apply` can do this"),
             Action::SetAdmin(gateways) => {
                 let gateways: Vec<String> =
                     gateways.iter().map(|one| format!("\"{one}\"")).collect();

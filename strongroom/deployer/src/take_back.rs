@@ -37,10 +37,16 @@ pub(super) fn shut_out_lost_servers(
         let is_lost = |_: &_| !server.listens() && server.is_installed().is_ok_and(|it| !it);
         Ok(known.filter(is_lost).map(|known| (server, known.node)))
     })?;
-    let lost_nodes = lost.iter().flatten().map(|(_, node)| *node).collect();
-    refuse_moved(wanted, state, cluster, &lost_nodes)?;
     let mut steps = Vec::new();
     for (server, node) in lost.into_iter().flatten() {
+        for new in of_role(server.role).filter(|it| state.find(it.machine, it.role).is_none()) {
+            ensure!(
+                new.is_installed().is_ok(),
+                "{node} is not on {} any more, and {} cannot be asked whether it has that server",
+                server.machine.name,
+                new.machine.name
+            );
+        }
         let mut step = |what: &str, words: [&str; 2]| {
             let words = [words[0], words[1], &node.number()].map(str::to_owned);
             steps.push(Step {
@@ -64,10 +70,9 @@ pub(super) fn shut_out_lost_servers(
         .filter_map(|it| state.find(it, ServerRole::Storage));
     let in_file: BTreeSet<NodeId> = in_file.map(|known| known.node).collect();
     let is_silent_stranger = |known: &&KnownServer| {
-        let address = known.address.as_deref().and_then(|text| text.parse().ok());
         known.role == ServerRole::Storage
             && !in_file.contains(&known.node)
-            && address.is_some_and(|it| !listens(&it))
+            && known.recorded().is_none_or(|it| !listens(&it))
     };
     let strangers: BTreeSet<NodeId> = state
         .servers
@@ -116,56 +121,16 @@ pub(super) fn shut_out_lost_servers(
     Ok(steps)
 }
 
-/// A server under another address looks like a lost one and a new one. Its certificate tells who it is.
-fn refuse_moved(
-    wanted: &ClusterDescription,
-    state: &ClusterState,
-    cluster: ClusterId,
-    lost: &BTreeSet<NodeId>,
-) -> Result<()> {
-    let (mut new, mut strangers) = (Vec::new(), Vec::from_iter(&state.servers));
-    for server in servers_of(wanted) {
-        match state.find(server.machine, server.role) {
-            // An empty machine may have taken over its address.
-            Some(known) if lost.contains(&known.node) => {}
-            Some(known) => strangers.retain(|it| it.node != known.node),
-            None => new.push(server),
-        }
-    }
-    new.retain(|server| strangers.iter().any(|it| it.role == server.role));
-    let moved = |server: Server<'_>| {
-        let held = server.certificate()?.1.identity;
-        let known = strangers
-            .iter()
-            .find(|it| (held.cluster, held.node) == (cluster, Some(it.node)))?;
-        let (name, node, address) = (&server.machine.name, known.node, known.address.as_ref()?);
-        Some(format!("\n  {name} has {node}, which joined as {address}"))
-    };
-    let moved = String::from_iter(
-        on_each(&new, |server| Ok(moved(server)))?
-            .into_iter()
-            .flatten(),
-    );
-    ensure!(
-        moved.is_empty(),
-        "the file gives servers other addresses, and `deploy` cannot move a server. Give these machines \
-         their old `host` again:{moved}"
-    );
-    Ok(())
-}
-
 /// A machine that still has a revoked server cannot join, and must not get a token: it may be captured.
 pub(super) fn refuse_former(wanted: &ClusterDescription, state: &ClusterState) -> Result<()> {
     let mut servers = servers_of(wanted);
     servers.retain(|Server { machine, role, .. }| {
-        !machine.leaving
-            && state.find(machine, *role).is_none()
-            && state.former.contains(&machine.recorded(*role))
+        !machine.leaving && state.find(machine, *role).is_none() && state.former.contains(role)
     });
     let refuse = |server: Server<'_>| {
         ensure!(
             !server.is_installed().is_ok_and(|is| is),
-            "{} holds a server that was removed or revoked. Delete it from the file, or reinstall its machine",
+            "{} holds a server that is not in the cluster, such as a revoked one. Delete it from the file, or reinstall its machine",
             server.data()
         );
         Ok(())

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use types::HostAddress;
 
 /// The addresses of a cluster, and the certificate of its operator.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConnectionFile {
     /// Admin addresses of servers of any role. One that answers is enough to find the others.

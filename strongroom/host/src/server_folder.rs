@@ -14,6 +14,7 @@
 //! audit/             its audit trail, if it was ever on
 //! backups/           its backups of the metadata, unless its configuration names another folder
 //! before-restore-*/  a metadata server that was here before a restore
+//! moved-members      where the metadata servers are, for the first start after most of them have moved
 //! begun              the server has had a log: if the log is missing, it was lost
 //! operator.pem, profile.toml   of the first server: certificate and connection file of the first operator
 //! certificates/      certificates of operators and monitors that were made here, until the cluster knows them
@@ -27,6 +28,8 @@ use anyhow::{Context, Result, bail, ensure};
 use messages::admin::ServerRole;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+pub const MOVED_MEMBERS: &str = "moved-members";
 
 #[derive(Clone)]
 pub struct ServerFolder {
@@ -156,6 +159,10 @@ impl ServerFolder {
         self.own.join("certificates")
     }
 
+    pub fn moved_members(&self) -> PathBuf {
+        self.own.join(MOVED_MEMBERS)
+    }
+
     pub fn begun_marker(&self) -> PathBuf {
         self.own.join("begun")
     }
@@ -181,6 +188,7 @@ impl ServerFolder {
             self.audit(),
             self.certificates(),
             self.begun_marker(),
+            self.moved_members(),
             self.joining_key(),
             self.certificate(),
             self.ca(),

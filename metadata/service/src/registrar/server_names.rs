@@ -1,17 +1,43 @@
-//! Names of servers.
+//! Names and addresses of servers.
 
 use super::Registrar;
+use super::admin_calls::membership_error;
 use messages::metadata::MetadataError;
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{NODES, SERVER_NAMES};
-use types::NodeId;
 use types::server_names::{NamedServer, SERVER_NAME_RULE, ServerNames, is_server_name};
+use types::{HostAddress, NodeId};
 
 impl Registrar {
     pub(super) async fn server_names(&self) -> Result<ServerNames, MetadataError> {
         self.server.read(read_names).await
+    }
+
+    pub(super) async fn set_address(
+        &self,
+        node: NodeId,
+        address: HostAddress,
+    ) -> Result<(), MetadataError> {
+        let is_member = self.node().membership().1.contains_key(&node.get());
+        match self
+            .server
+            .core
+            .require_level(feature_level::MOVED_SERVERS)
+            .await
+        {
+            // Operators have to reach the members before they can raise the level.
+            Err(MetadataError::LevelTooLow(_)) if is_member => {}
+            allowed => {
+                allowed?;
+                let address = address.to_string();
+                self.propose(ClusterCommand::SetAddress { node, address })
+                    .await?;
+            }
+        }
+        let set = self.node().set_addresses([(node, address)].into()).await;
+        set.map_err(membership_error)
     }
 
     pub(super) async fn name_server(

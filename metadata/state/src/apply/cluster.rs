@@ -148,6 +148,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
             server_removal::remove_node(txn, wall, *node, *revoked)
         }
         ClusterCommand::LetIn { nodes } => server_removal::let_in(txn, nodes),
+        ClusterCommand::SetAddress { node, address } => set_address(txn, *node, address),
         ClusterCommand::SetRack { node, rack } => set_rack(txn, *node, rack.as_ref()),
         ClusterCommand::MakeReader { node } => make_reader(txn, *node),
         ClusterCommand::AdoptDisk { disk, node } => server_removal::adopt_disk(txn, *disk, *node),
@@ -194,6 +195,22 @@ fn set_rack(txn: &mut Txn<'_>, node: NodeId, rack: Option<&String>) -> ApplyResu
     let row = row.ok_or(Refusal::NoSuchServer)?;
     let rack = rack.cloned();
     NODES.put(txn, &node, &NodeRow { rack, ..row });
+    Ok(Reply::Done)
+}
+
+fn set_address(txn: &mut Txn<'_>, node: NodeId, address: &str) -> ApplyResult {
+    level_checks::require_cluster_level(txn, feature_level::MOVED_SERVERS)?;
+    let mut servers: Vec<_> = NODES.entries(txn, &[]).collect::<Result<_, _>>()?;
+    servers.retain(|(_, row)| row.removed.is_none());
+    if servers.iter().all(|(id, _)| *id != node) {
+        return Err(Refusal::NoSuchServer.into());
+    }
+    for (id, row) in servers {
+        if id == node || row.address.as_deref() == Some(address) {
+            let address = (id == node).then(|| address.to_owned());
+            NODES.put(txn, &id, &NodeRow { address, ..row });
+        }
+    }
     Ok(Reply::Done)
 }
 

@@ -199,6 +199,8 @@ pub enum ClusterCommand {
         /// The rack. `None`: it is not known.
         rack: Option<String>,
     },
+    /// Records where a server is now. Whoever had that address has none afterwards. Needs level 10.
+    SetAddress { node: NodeId, address: String },
     /// Notes that a metadata server only answers reads, and never gets a vote. Needs level 8.
     MakeReader { node: NodeId },
     /// Assigns a disk of a removed server to another server. Needs level 7.

@@ -122,11 +122,16 @@ fn admit(txn: &mut Txn<'_>, wall: WallTime, noted: &ArchivedGroupTable) -> Resul
             continue;
         }
         let address = noted.addresses.get(&disk.node).cloned();
-        // The server that had this address at the time of the backup is gone.
+        // The server that had this address at the time of the backup is gone, unless it has moved.
         let servers: Vec<_> = NODES.entries(txn, &[]).collect::<Result<_, _>>()?;
         for (node, row) in servers {
             let is_storage = row.role == Some(ServerRole::Storage);
-            if is_storage && address.is_some() && row.address == address && node < disk.node {
+            let is_there = row.address == address
+                && noted
+                    .addresses
+                    .get(&node)
+                    .is_none_or(|now| Some(now) == address.as_ref());
+            if is_storage && address.is_some() && is_there && node < disk.node {
                 revoke(txn, wall, node)?;
             }
         }

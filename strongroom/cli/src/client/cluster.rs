@@ -8,7 +8,7 @@ use client::{MetadataRouter, ROLE_REFUSED, RemoteMetadata};
 use futures::future::join;
 use host::connection_file::ConnectionFile;
 use host::files;
-use host::pem_files::{certificate_chain, credentials, ensure_in_date};
+use host::pem_files::{credentials, ensure_in_date};
 use host::process_end::spawn_abandonable;
 use host::runtime::block_on;
 use host::server_addresses::ServerAddresses;
@@ -83,13 +83,23 @@ impl Cluster {
 
     /// A certificate that is out of date tells it, too.
     pub fn cluster_id(&self) -> Result<types::ClusterId> {
-        let chain = certificate_chain(&self.connection_file()?.operator)?;
-        Ok(Identity::from_certificate(&chain[0])?.cluster)
+        let own = files::read_certificate(&self.connection_file()?.operator)?;
+        Ok(Identity::from_certificate(&own)?.cluster)
     }
 
     /// The server at an admin address that the operator has written down.
     pub fn server_at(&self, address: HostAddress) -> Result<AdminApi> {
         Ok(AdminApi::new(address, None, self.caller()?.0))
+    }
+
+    /// Whether this very server answers at an admin address.
+    pub fn answers_at(&self, address: HostAddress, role: Role, node: NodeId) -> bool {
+        self.caller().is_ok_and(|(own, caller)| {
+            let identity = Identity::server(caller.cluster, role, node);
+            AdminApi::new(address, Some(identity), own)
+                .text("/healthz")
+                .is_ok()
+        })
     }
 
     /// The servers under `admin` in the connection file.

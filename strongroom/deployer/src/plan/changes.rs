@@ -132,7 +132,12 @@ impl Planner<'_> {
                 .filter_map(|disk| disk.folder.as_ref())
                 .filter(|it| !machine.disks.contains(it));
             let folders = listed.chain(unlisted.map(String::as_str));
-            Vec::from_iter(folders.map(|folder| format!("\"{folder}\""))).join(", ")
+            // A server reports the unlisted ones, so they may have characters that `sed` would obey.
+            let text = Vec::from_iter(folders.map(|folder| serde_json::json!(folder).to_string()))
+                .join(", ");
+            text.replace('\\', r"\\")
+                .replace('|', r"\|")
+                .replace('&', r"\&")
         });
         // Earlier builds refuse a file with this key.
         let spinning = match spinning.is_empty() {

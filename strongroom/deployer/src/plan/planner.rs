@@ -1,6 +1,7 @@
 //! Collects the steps of a plan.
 
 use crate::description::{CommandTemplates, Machine};
+use crate::remote::Server;
 use crate::steps::{Action, Input, Step};
 use messages::admin::ServerRole;
 use std::collections::BTreeMap;
@@ -64,12 +65,13 @@ impl Planner<'_> {
         template: &str,
         (machine, role): (&Machine, ServerRole),
     ) {
-        let command = CommandTemplates::fill(template, machine, role);
-        let about = format!(
-            "{}: the {} server {what}",
-            machine.name,
-            ca::Role::from(role)
-        );
-        self.there(about, (machine, role), command, Input::Nothing);
+        let server = Server {
+            commands: self.commands,
+            machine,
+            role,
+        };
+        self.plan
+            .steps
+            .push(server.step(what, server.fill(template), Input::Nothing));
     }
 }

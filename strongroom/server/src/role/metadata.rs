@@ -29,6 +29,7 @@ use host::files::{self, FileAccess, FolderLock};
 use host::listen_address::listen_address;
 use host::metadata_connection::MEMBERS;
 use host::pem_files::credentials;
+use host::server_addresses::ServerAddresses;
 use host::server_folder::ServerFolder;
 use host::shutdown_signal::ShutdownSignal;
 use host::stdout::write_endpoints;
@@ -151,6 +152,9 @@ impl RunningMetadataServer {
         files::make_folder(&home.audit())?;
         let trail = disk::open(&home.audit(), EngineChoice::Auto)
             .context("opening the audit trail's folder")?;
+        for (member, address) in take_moved_members(&home)?.0 {
+            process.metadata.set(member, address);
+        }
         let book = AddressBook::written_in(MEMBERS);
         let replica = Replica::start_audited(
             ReplicaConfig {
@@ -312,6 +316,20 @@ impl RunningMetadataServer {
         }
         self.replica.stop().await;
     }
+}
+
+/// The log can learn new addresses only once a quorum has found each other.
+fn take_moved_members(home: &ServerFolder) -> Result<ServerAddresses> {
+    let file = home.moved_members();
+    if !file.exists() {
+        return Ok(ServerAddresses::default());
+    }
+    let members = files::read_text(&file)?
+        .parse()
+        .map_err(anyhow::Error::msg::<String>);
+    // It would override the log after a later move.
+    std::fs::remove_file(&file)?;
+    members.with_context(|| format!("in {}", file.display()))
 }
 
 fn registrar_config(

@@ -17,7 +17,8 @@ const NO_CHANGES: [&str; 3] = [
 ];
 
 /// Only these calls keep their texts. Those of others, such as reasons and policies, may name buckets and objects.
-const WITH_TEXTS: [&str; 7] = [
+const WITH_TEXTS: [&str; 8] = [
+    admin_calls::set_address::PATH,
     admin_calls::set_rack::PATH,
     admin_calls::name_server::PATH,
     approval_calls::set_cluster_setting::PATH,

@@ -72,6 +72,13 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
                 rack: Some("a".to_owned()),
             },
         ),
+        (
+            "set address",
+            ClusterCommand::SetAddress {
+                node: NODE,
+                address: "10.0.0.4:9100".to_owned(),
+            },
+        ),
         ("make reader", ClusterCommand::MakeReader { node: NODE }),
         (
             "adopt disk",

@@ -12,13 +12,13 @@ use clap::ValueEnum;
 use host::files;
 use host::server_folder::ServerFolder;
 use host::stdout::write_line;
-use metadata::server_secrets::ServerSecrets;
+use metadata::server_secrets::{SecretsOwner, ServerSecrets};
 use root_key::Patience;
 use server::certificates::operator_certificates::leave_for_report;
 use server::role::metadata::load_authority;
 use std::io::{self, Read};
 use std::path::PathBuf;
-use types::{ClusterId, NodeId};
+use types::NodeId;
 
 const USUAL_DAYS: u32 = 90;
 const MAX_PEM_BYTES: u64 = 1 << 20;
@@ -33,9 +33,12 @@ pub struct Options {
         default_value = "strongroom-data"
     )]
     data: PathBuf,
-    /// Instead, read a certificate that is out of date from standard input, and print it with new dates
+    /// Instead, read a certificate from standard input, and print it with new dates. --name replaces its names
     #[arg(long, conflicts_with = "holder")]
     reissue: bool,
+    /// A name or IP address that operators or S3 clients use for the server; can be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    name: Vec<String>,
     #[command(flatten)]
     holder: Option<NewHolder>,
 }
@@ -50,9 +53,6 @@ struct NewHolder {
     /// monitor or auditor
     #[arg(long, value_name = "N")]
     node: NodeId,
-    /// A name or IP address that operators or S3 clients use for the server; can be repeated
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    name: Vec<String>,
     /// Days for which the certificate of an operator, a monitor or an auditor is valid. Commands renew those of operators and monitors
     #[arg(long, value_name = "DAYS", default_value_t = USUAL_DAYS, value_parser = clap::value_parser!(u32).range(1..=825))]
     days: u32,
@@ -74,20 +74,20 @@ enum IssuedRole {
 pub fn run(options: Options) -> Result<()> {
     let home = ServerFolder::at(&options.data)?;
     match options.holder {
-        Some(holder) if !options.reissue => make(&home, &holder),
-        _ => reissue(&home),
+        Some(holder) if !options.reissue => make(&home, &holder, &options.name),
+        _ => reissue(&home, &options.name),
     }
 }
 
 /// The cluster is not told, so the certificate counts only if the old one did.
-fn reissue(home: &ServerFolder) -> Result<()> {
+fn reissue(home: &ServerFolder, names: &[String]) -> Result<()> {
     let mut old = Vec::new();
     io::stdin().take(MAX_PEM_BYTES).read_to_end(&mut old)?;
-    let (authority, _) = open_authority(home)?;
-    write_line(authority.reissue(&old)?.trim_end())
+    let (authority, owner) = open_authority(home)?;
+    write_line(authority.reissue(&old, owner.node, names)?.trim_end())
 }
 
-fn make(home: &ServerFolder, options: &NewHolder) -> Result<()> {
+fn make(home: &ServerFolder, options: &NewHolder, names: &[String]) -> Result<()> {
     let role = match options.role {
         IssuedRole::Storage => Role::Storage,
         IssuedRole::Gateway => Role::Gateway,
@@ -95,7 +95,7 @@ fn make(home: &ServerFolder, options: &NewHolder) -> Result<()> {
         IssuedRole::Monitor => Role::Monitor,
         IssuedRole::Auditor => Role::Auditor,
     };
-    let issued = issue(home, role, options.node, options.days, &options.name)?;
+    let issued = issue(home, role, options.node, options.days, names)?;
     leave_for_report(home, &issued.certificate_pem)?;
     files::write_pair(&options.out, &issued.key_pem, &issued.certificate_pem)?;
     let (out, node) = (options.out.display(), options.node.number());
@@ -129,20 +129,20 @@ fn issue(
          and a certificate that is out of date needs --reissue",
         home.folder().display()
     );
-    let (authority, cluster) = open_authority(home)?;
-    let holder = Identity::server(cluster, role, number);
+    let (authority, owner) = open_authority(home)?;
+    let holder = Identity::server(owner.cluster, role, number);
     Ok(match is_server {
         true => authority.server_files(&holder, names)?,
         false => authority.client_files(&holder, days)?,
     })
 }
 
-fn open_authority(home: &ServerFolder) -> Result<(Authority, ClusterId)> {
+fn open_authority(home: &ServerFolder) -> Result<(Authority, SecretsOwner)> {
     let keys = host::runtime::block_on(root_key::open(home, Patience::Command))?;
     let provider = seal::provider::default();
     let owner = ServerSecrets::owner(&keys.secrets)?;
     let secrets = ServerSecrets::open(&keys, &*provider, owner.cluster, owner.node)?;
-    Ok((load_authority(home, &secrets)?, owner.cluster))
+    Ok((load_authority(home, &secrets)?, owner))
 }
 
 #[cfg(test)]
@@ -152,6 +152,7 @@ mod tests {
     use host::pem_files::credentials;
     use metadata::server_secrets::AuthorityKey;
     use root_key::write_server_secrets;
+    use types::ClusterId;
 
     /// Operators that are made in a metadata server's folder have numbers, which tell them apart.
     #[test]
