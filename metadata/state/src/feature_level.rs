@@ -217,6 +217,8 @@ pub const DIRECTORIES: u32 = 9;
 pub const DATED_TICKS: u32 = 10;
 /// A server may get another address.
 pub const MOVED_SERVERS: u32 = 10;
+/// Chunks of a fallback profile are recoded, and surplus groups of such profiles are removed.
+pub const TEMPORARY_FALLBACK: u32 = 10;
 
 /// The level of the cluster half.
 ///

@@ -215,7 +215,7 @@ fn urgency(
 }
 
 fn are_parts_due(sums: &RecodeTotalsRow) -> bool {
-    sums.versions.blobs > 0 && sums.queued.blobs < MAX_QUEUED
+    sums.versions.blobs > 0 && sums.limited_blobs() < MAX_QUEUED
 }
 
 fn inspect_page(

@@ -30,7 +30,7 @@ pub fn totals(rows: &impl Rows) -> Result<RecodeTotalsRow, StoreError> {
 /// When the store is broken.
 pub fn has_room(rows: &impl Rows) -> Result<bool, StoreError> {
     let totals = totals(rows)?;
-    Ok(totals.queued.blobs + totals.versions.blobs < MAX_QUEUED)
+    Ok(totals.limited_blobs() + totals.versions.blobs < MAX_QUEUED)
 }
 
 /// A blob's row in the queue, or among the failures.

@@ -82,6 +82,9 @@ pub struct QueuedBlobRow {
     /// Whether it was asked for by itself. It then stays in the queue when recodings are stopped.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub is_single: bool,
+    /// Whether it only waits to leave a fallback profile.
+    #[serde(default, skip_serializing_if = "codec::is_default")]
+    pub is_narrow: bool,
     /// Present exactly in table `recode failures`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<RecodeFailure>,
@@ -105,6 +108,16 @@ pub struct RecodeTotalsRow {
     pub versions: BlobTally,
     /// With their parity.
     pub retired: BlobTally,
+    /// Those of `queued` that only wait to leave a fallback profile.
+    #[serde(default, skip_serializing_if = "codec::is_default")]
+    pub narrow: BlobTally,
+}
+
+impl RecodeTotalsRow {
+    /// The blobs that count against the limit of the queue. Narrow ones may wait for the room that others would make.
+    pub fn limited_blobs(&self) -> u64 {
+        self.queued.blobs.saturating_sub(self.narrow.blobs)
+    }
 }
 
 /// A location that a blob had before it was recoded. Its runs belong to a blob without references, whose id is the

@@ -78,6 +78,7 @@ pub(super) fn rows(g: &mut Samples) {
             born: 9,
         }],
         is_single: true,
+        is_narrow: false,
         failure: None,
     };
     g.check_row("recode queue", &RECODE_QUEUE, &BLOB, &queued);
@@ -95,6 +96,7 @@ pub(super) fn rows(g: &mut Samples) {
         failed: TALLY,
         versions: TALLY,
         retired: TALLY,
+        ..RecodeTotalsRow::default()
     };
     g.check_row("recode totals", &RECODE_TOTALS, &(), &totals);
     let retired = RetiredBlobRow {

@@ -7,7 +7,7 @@
 //! What always holds:
 //!
 //! - Only a blob's location and generation change. No row of an object does.
-//! - A blob is in the queue or among the failures, never in both, and only while its profile is not the wanted one.
+//! - A blob is in the queue or among the failures, never in both, and only while some of its chunks lack the wanted profile.
 //! - The totals, and the tallies of each recoding, are the sums of their rows.
 //!
 //! Other commands use [`queue_blob`], [`queue_version`] and [`start`]. Their callers check the feature level first.

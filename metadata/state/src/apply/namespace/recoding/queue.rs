@@ -2,6 +2,7 @@
 
 use super::change_totals;
 use crate::apply::namespace::{shared_blobs, staging};
+use crate::feature_level;
 use crate::queries::recoding::{find_queued, find_recoding, still_wanted};
 use crate::queries::recoding_walk::BlobPage;
 use crate::store::StoreError;
@@ -94,6 +95,7 @@ pub(super) fn enqueue(
     let Some(blob) = BLOBS.get(txn, &id)?.filter(|blob| blob.references > 0) else {
         return Ok(false);
     };
+    let is_narrow = is_narrow(txn, &blob.place)?;
     let BlobRowLocation::Runs { profile, .. } = blob.place else {
         return Ok(false);
     };
@@ -103,6 +105,7 @@ pub(super) fn enqueue(
         bucket,
         recodings: Vec::from_iter(recoding),
         is_single: recoding.is_none(),
+        is_narrow: false,
         failure: None,
     };
     if let Some(earlier) = dequeue(txn, id)?
@@ -117,12 +120,22 @@ pub(super) fn enqueue(
         }
     }
     row.wanted = staging::wanted_profile(txn, id, (profile, row.wanted), goal, recoding)?;
-    if row.wanted == profile {
+    if row.wanted == profile && !is_narrow {
         return Ok(false);
     }
+    row.is_narrow = row.wanted == profile;
     RECODE_QUEUE.put(txn, &id, &row);
     count(txn, &row, BlobTally::add)?;
     Ok(true)
+}
+
+/// Whether a blob has chunks of a fallback profile, which should get the blob's own.
+pub(super) fn is_narrow(txn: &Txn<'_>, place: &BlobRowLocation) -> Result<bool, StoreError> {
+    let BlobRowLocation::Runs { runs, .. } = place else {
+        return Ok(false);
+    };
+    Ok(runs.iter().any(|run| run.profile.is_some())
+        && feature_level::of_namespace(txn)? >= feature_level::TEMPORARY_FALLBACK)
 }
 
 /// Takes a blob out of the queue or the failures. Returns the row that it had.
@@ -166,6 +179,9 @@ fn count(
     row: &QueuedBlobRow,
     change: fn(&mut BlobTally, ByteCount),
 ) -> Result<(), StoreError> {
+    if row.is_narrow && row.failure.is_none() {
+        change_totals(txn, |totals| change(&mut totals.narrow, row.length))?;
+    }
     let change = |queued: &mut BlobTally, failed: &mut BlobTally| match row.failure {
         None => change(queued, row.length),
         Some(_) => change(failed, row.length),

@@ -1,6 +1,6 @@
 //! Recodings of buckets and data set versions: their walks, and the blobs that come in behind a walk.
 
-use super::queue::enqueue;
+use super::queue::{enqueue, is_narrow};
 use crate::apply::namespace::next_revision;
 use crate::command::CommittedLocation;
 use crate::queries::recoding::{is_expired, recodable_bucket};
@@ -9,7 +9,7 @@ use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    BUCKET_USAGE, BUCKETS, DATASETS, RECODINGS, RecodingId, RecodingRow, RecodingWalk,
+    BLOBS, BUCKET_USAGE, BUCKETS, DATASETS, RECODINGS, RecodingId, RecodingRow, RecodingWalk,
 };
 use messages::metadata::{Bucket, WallTime};
 use messages::recoding::{BlobTally, RecodeGoal};
@@ -112,7 +112,7 @@ pub(super) fn step(txn: &mut Txn<'_>, id: BucketId) -> Result<(), StoreError> {
     queue_for(txn, (id, &row), (source, false), page.blobs)
 }
 
-/// Queues the blob of an upload that had begun before its bucket got another profile.
+/// Queues the blob of an upload that has used a fallback profile, or had begun before its bucket got another profile.
 pub(in crate::apply) fn catch_new_blob(
     txn: &mut Txn<'_>,
     bucket: &Bucket,
@@ -123,6 +123,10 @@ pub(in crate::apply) fn catch_new_blob(
     let CommittedLocation::Runs { profile, .. } = place else {
         return Ok(());
     };
+    let written = BLOBS.get(txn, &blob)?.ok_or(StoreError::Damaged)?;
+    if is_narrow(txn, &written.place)? {
+        enqueue(txn, bucket.id, blob, RecodeGoal::profile(*profile), None)?;
+    }
     if *profile != bucket.profile
         && let Some(row) = RECODINGS.get(txn, &bucket.id)?
         && row.former.contains(profile)
