@@ -117,10 +117,14 @@ impl Hardware {
     }
 
     pub(crate) fn learn(&mut self, update: TableUpdate) {
-        let changed: Vec<GroupId> = match &update {
-            TableUpdate::Whole(GroupTable { groups, .. }) | TableUpdate::Changes { groups, .. } => {
-                groups.iter().map(|group| group.id).collect()
-            }
+        let changed: BTreeSet<GroupId> = match &update {
+            TableUpdate::Whole(table) => table
+                .groups
+                .iter()
+                .chain(&self.table.groups)
+                .map(|it| it.id)
+                .collect(),
+            TableUpdate::Changes { groups, .. } => groups.iter().map(|it| it.id).collect(),
         };
         let newer = update.applied_to(&self.table);
         let older = std::mem::replace(&mut self.table, newer);
@@ -148,7 +152,9 @@ impl Hardware {
     pub(crate) fn clean_up_leftovers(&mut self) {
         self.disks.iter_mut().for_each(|it| it.sole_copies.clear());
         for id in std::mem::take(&mut self.untidy) {
-            let group = self.table.group(id).expect("groups are never removed");
+            let Some(group) = self.table.group(id) else {
+                continue;
+            };
             let mut leftovers = self.account.copies(id).to_vec();
             leftovers.retain(|copy| !group.is_assigned_to(copy.slot, copy.disk));
             let is_whole = !leftovers.is_empty() && self.is_whole(group);

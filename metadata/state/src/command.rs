@@ -87,6 +87,8 @@ pub enum Command {
     Batch(Vec<BatchedCommand>),
     /// Sites, transfers and erased records. Needs level 8.
     Transfer(Box<TransferCommand>),
+    /// Removes those of these groups that hold nothing, from both halves at once. Needs level 10.
+    RemoveGroups(Vec<types::GroupId>),
 }
 
 impl Command {

@@ -3,7 +3,7 @@
 //! | what | begins when |
 //! | --- | --- |
 //! | fallback groups are added | every server with slots is heard |
-//! | groups are added for new disks | the class is calm: every disk with slots is heard, and no disk or rack has changed for a minute |
+//! | groups are added for new disks, and surplus ones removed | the class is calm: every disk with slots is heard, and no disk or rack has changed for a minute |
 //! | groups are spread, disks are balanced | the same, unless an operator has stopped it, or deletions are held |
 //!
 //! Each class of disks is judged on its own. All of it is decided from the rows and from what disks report, so a new leader continues it.
@@ -11,11 +11,15 @@
 use super::Fleet;
 use super::disk_reports::{DiskReports, MoveGoals};
 use super::placement_index::PlacementIndex;
+use messages::metadata::MetadataError;
+use metadata_state::apply::{MAX_GROUPS, is_removable_group};
+use metadata_state::command::Command;
 use metadata_state::feature_level;
 use metadata_state::placement::disk_weights::{DiskWeights, is_fallback};
-use metadata_state::placement::group_growth::{plan_growth, plan_missing_fallback};
+use metadata_state::placement::group_growth::{plan_growth, plan_missing_fallback, plan_surplus};
 use metadata_state::placement::move_planner::{self, MoveRules, PlannedMove, SlotLayout};
 use metadata_state::placement::racks::Racks;
+use metadata_state::queries::removals::removals_are_held;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BALANCING_STOPPED, DELETION_HOLD, LAYOUTS};
 use std::collections::{BTreeMap, BTreeSet};
@@ -223,7 +227,14 @@ impl Fleet {
             let is_calm = calm.contains(&profile.class());
             is_calm.then(growth).flatten().or_else(fallback)
         });
-        let Some(new) = missing else { return };
+        let Some(new) = missing else {
+            let mut surplus = plan_surplus(&wanted.layout(placement, &heard, &nobody, &weights));
+            surplus.retain(|id| calm.contains(&placement.groups[id].profile.class()));
+            if let Err(error) = self.remove_empty(placement, &heard, surplus).await {
+                tracing::debug!(%error, "surplus groups are removed later");
+            }
+            return;
+        };
         let (profile, groups) = (new.profile, new.groups.len());
         match self.add_groups(new).await {
             Ok(()) => {
@@ -231,6 +242,51 @@ impl Fleet {
             }
             Err(error) => tracing::warn!(%profile, %error, "missing groups are added later"),
         }
+    }
+
+    async fn remove_empty(
+        &self,
+        placement: &PlacementIndex,
+        heard: &BTreeSet<DiskId>,
+        mut groups: Vec<GroupId>,
+    ) -> Result<(), MetadataError> {
+        if groups.is_empty() {
+            return Ok(());
+        }
+        self.core
+            .require_level(feature_level::TEMPORARY_FALLBACK)
+            .await?;
+        // Disks look for orphans only in the groups of the table.
+        let Some(bytes) = self
+            .disk_reports
+            .lock()
+            .space
+            .counted_slots(placement, heard)
+        else {
+            return Ok(());
+        };
+        groups.retain(|id| bytes.get(id).is_none_or(|it| *it == ByteCount::ZERO));
+        let empty = self.core.read(move |store| {
+            if removals_are_held(store)? {
+                return Ok(Vec::new());
+            }
+            let empty = |id| {
+                is_removable_group(store, id)
+                    .map(|is| is.then_some(id))
+                    .transpose()
+            };
+            groups
+                .into_iter()
+                .filter_map(empty)
+                .take(MAX_GROUPS)
+                .collect::<Result<Vec<_>, _>>()
+        });
+        let empty = empty.await?;
+        if !empty.is_empty() {
+            tracing::info!(groups = empty.len(), "surplus groups are removed");
+            self.core.propose(Command::RemoveGroups(empty)).await?;
+        }
+        Ok(())
     }
 
     /// The moves to begin now: those of drains, and those that an operator or the cluster's changes ask for. `None` while

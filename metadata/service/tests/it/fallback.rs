@@ -5,7 +5,7 @@ use crate::reclaim::pending_deletions;
 use messages::MetadataService;
 use std::collections::BTreeSet;
 use strongroom_metadata::command::{GroupSummary, NamespaceCommand, RaiseLevel};
-use strongroom_metadata::tables::{BLOBS, BlobRowLocation, REPAIRS};
+use strongroom_metadata::tables::{BLOBS, BlobRowLocation, GROUPS, RECODE_QUEUE, REPAIRS};
 use strongroom_metadata::{
     Command, Keyring, MetadataServer, Refusal, Reply, ServerConfig, feature_level,
 };
@@ -55,6 +55,8 @@ fn a_run_may_be_coded_otherwise_than_its_blob() {
         }
         assert!(matches!(reply, Reply::Committed { .. }), "{reply:?}");
         let store = &world.machine.store;
+        let queued = RECODE_QUEUE.get(store, &commit.blob).unwrap();
+        assert_eq!(queued.map(|row| row.wanted), Some(profile()));
         let row = BLOBS.get(store, &commit.blob).unwrap().unwrap();
         let BlobRowLocation::Runs {
             profile: of_blob,
@@ -144,4 +146,27 @@ async fn groups_are_made_for_when_a_server_is_away() {
     server.fleet.create_groups(profile()).await.unwrap();
     assert_eq!(profiles(&server).await, ["4+2", "2+2"]);
     server.shutdown().await;
+}
+
+#[test]
+fn a_group_is_removed_only_while_it_is_empty() {
+    for is_used in [true, false] {
+        let mut world = World::new();
+        let mut commit = world.chunked("object", 1);
+        let group = run_of(&mut commit).group;
+        if is_used {
+            world.commit(&commit);
+        }
+        assert_eq!(
+            world.machine.apply(Command::RemoveGroups(vec![group])),
+            Reply::Done
+        );
+        assert_eq!(
+            GROUPS.contains(&world.machine.store, &group).unwrap(),
+            is_used
+        );
+        if !is_used {
+            assert_eq!(world.commit(&commit), Reply::Refused(Refusal::UnknownGroup));
+        }
+    }
 }

@@ -568,6 +568,10 @@ fn commands_are_readable_for_ever() {
         .chain(rekey::commands())
         .chain(relabel::commands())
         .chain([destruction::deletion(), closings::release()])
+        .chain([(
+            "remove groups",
+            Command::RemoveGroups(vec![types::GroupId::new(7)]),
+        )])
         .chain(destruction::copies())
         .chain(transfers::commands())
         .chain(exact_erasures::commands())

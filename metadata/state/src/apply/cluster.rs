@@ -8,6 +8,7 @@ pub(in crate::apply) mod destruction;
 pub(crate) mod directories;
 pub(crate) mod disk_replacement;
 pub(crate) mod events;
+pub(crate) mod group_removal;
 pub(crate) mod healing;
 pub(crate) mod join_tokens;
 pub(crate) mod label_names;

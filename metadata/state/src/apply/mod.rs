@@ -63,6 +63,7 @@ pub use crate::queries::certificates::certificates_of;
 pub use crate::queries::expiry::MAX_EXPIRED;
 pub use crate::reply::{MAX_DATASETS, MAX_EARLIER_LABELS, MIN_TRAIL_DAYS};
 pub use cluster::MAX_GROUPS;
+pub use cluster::group_removal::is_removable_group;
 pub(crate) use cluster::policy_rows::forget_policies;
 pub use downtime::DOWNTIME_PROPOSAL_TTL_MS;
 pub(crate) use namespace::locking::restore_lock;
@@ -82,6 +83,7 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
         Command::Downtime(command) => downtime::apply(txn, command),
         Command::Relabel(command) => relabel::apply(txn, command),
         Command::DeleteTarget(command) => destruction_targets::apply(txn, *command),
+        Command::RemoveGroups(groups) => cluster::group_removal::apply(txn, groups),
         Command::Batch(commands) => apply_batch(txn, commands),
         Command::Transfer(command) => transfers::apply(txn, proposal.wall, command),
     };

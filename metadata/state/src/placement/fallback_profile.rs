@@ -15,11 +15,11 @@
 
 use crate::placement::disk_weights::DiskWeights;
 use crate::placement::group_planner;
-use crate::placement::group_planner::{NewGroups, can_hold_group};
+use crate::placement::group_planner::{NewGroups, SLOTS_PER_DISK, can_hold_group};
 use crate::placement::racks::{Rack, Racks};
 use crate::placement::spread::Together;
 use std::collections::BTreeMap;
-use types::id::{DiskId, NodeId};
+use types::id::{DiskId, GroupId, NodeId};
 use types::placement::{Disk, Group, GroupMember};
 use types::profile::Profile;
 
@@ -127,6 +127,36 @@ pub(super) fn reachable_spread<'d>(
     (0..domains.0.len()).map(without).reduce(Together::at_least)
 }
 
+/// The groups of a fallback profile that help in no outage of a rack or a server, or only where newer ones are enough.
+pub(super) fn surplus_groups(
+    disks: &[Disk],
+    groups: &BTreeMap<GroupId, Group>,
+    fallback: Profile,
+    racks: &Racks,
+) -> Vec<GroupId> {
+    // More than `plan_fallback` makes or asks for, so that neither undoes the other.
+    let enough = (disks.len() * SLOTS_PER_DISK.div_ceil(fallback.total_shards()))
+        .max(min_bearing(groups.len()));
+    let mut domains = FailureDomains::of(disks.iter(), racks);
+    for server in FailureDomains::of(disks.iter(), &Racks::default()).0 {
+        if !domains.0.contains(&server) {
+            domains.0.push(server);
+        }
+    }
+    let (mut kept, mut surplus) = (vec![0; domains.0.len()], Vec::new());
+    for group in groups.values().rev().filter(|it| it.profile == fallback) {
+        let helps = |lost: &usize| {
+            kept[*lost] < enough
+                && domains.shared(*lost, &group.members) <= fallback.max_disks_away()
+        };
+        match (0..kept.len()).find(helps) {
+            Some(lost) => kept[lost] += 1,
+            None => surplus.push(group.id),
+        }
+    }
+    surplus
+}
+
 /// Plans fallback groups for `profile` beside the existing groups, so that uploads go on whichever domain is lost: first
 /// those that do not use one domain, then those that do not use the next, and so on. `None` if the existing groups are
 /// enough, or if no fallback is possible.
@@ -195,7 +225,6 @@ pub fn plan_fallback<'g>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::id::GroupId;
     use types::profile::DiskClass;
 
     /// This many disks on each server.

@@ -2,12 +2,15 @@
 //!
 //! New disks take slots from the others, so each disk has fewer and larger ones. Then fewer disks rebuild a lost one, and
 //! disks cannot be filled evenly. Moves may also bring one server or rack into all groups, so that uploads would stop
-//! without it. Groups are only ever added: the data of existing ones stays in them.
+//! without it. Data stays in its group, so only empty groups are ever removed.
 
-use crate::placement::fallback_profile::plan_fallback;
+use crate::placement::disk_weights::is_fallback;
+use crate::placement::fallback_profile::{plan_fallback, surplus_groups};
 use crate::placement::group_planner::{NewGroups, SLOTS_PER_DISK, plan_groups};
 use crate::placement::slot_layout::SlotLayout;
 use crate::placement::spread::Together;
+use std::collections::BTreeSet;
+use types::GroupId;
 use types::placement::Disk;
 use types::profile::Profile;
 
@@ -37,6 +40,21 @@ pub fn plan_growth(layout: &SlotLayout<'_>, profile: Profile) -> Option<NewGroup
 pub fn plan_missing_fallback(layout: &SlotLayout<'_>, profile: Profile) -> Option<NewGroups> {
     let disks = takers(layout, profile);
     plan_fallback(&disks, layout.groups.values(), profile, layout.racks)
+}
+
+/// The fallback groups that can go once they are empty.
+pub fn plan_surplus(layout: &SlotLayout<'_>) -> Vec<GroupId> {
+    let profiles = layout.groups.values().map(|group| group.profile);
+    let fallbacks = BTreeSet::from_iter(profiles.filter(|it| is_fallback(*it)));
+    let surplus = |fallback| {
+        surplus_groups(
+            &takers(layout, fallback),
+            layout.groups,
+            fallback,
+            layout.racks,
+        )
+    };
+    fallbacks.into_iter().flat_map(surplus).collect()
 }
 
 fn takers(layout: &SlotLayout<'_>, profile: Profile) -> Vec<Disk> {

@@ -59,7 +59,12 @@ impl TestCluster {
 
     pub(super) fn add_groups(&mut self, profile: Profile, planned: Vec<Vec<GroupMember>>) {
         for members in planned {
-            let id = GroupId::new(self.groups.len() as u64 + 1);
+            let id = GroupId::new(
+                self.groups
+                    .keys()
+                    .next_back()
+                    .map_or(1, |last| last.get() + 1),
+            );
             let group = group_planner::group(id, profile, members);
             self.groups.insert(id, group);
         }

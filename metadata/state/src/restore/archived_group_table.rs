@@ -4,8 +4,9 @@
 //! "STRTABLE" | CRC-64/NVME of the rest | `types::codec` of it
 //! ```
 
-use crate::apply::any_group;
+use crate::apply::{any_group, is_removable_group};
 use crate::checksum::{CHECKSUM, checksum};
+use crate::placement::disk_weights::is_fallback;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
@@ -93,6 +94,16 @@ pub(crate) fn apply_later_tables(
         admit(txn, wall, noted)?;
         for group in &noted.table.groups {
             apply_later_group(txn, wall, group)?;
+        }
+    }
+    let groups: Vec<_> = GROUPS.entries(txn, &[]).collect::<Result<_, _>>()?;
+    for (id, group) in groups {
+        if is_fallback(group.profile)
+            && newest.table.group(id).is_none()
+            && is_removable_group(txn, id)?
+        {
+            GROUPS.delete(txn, &id);
+            GROUP_EPOCHS.delete(txn, &id);
         }
     }
     for disk in known {

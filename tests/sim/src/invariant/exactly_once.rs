@@ -60,6 +60,7 @@ fn changes_versions(entry: &Entry<'_>) -> bool {
         entry.proposal.command,
         Command::Namespace(NamespaceCommand::Expire(_))
             | Command::DeleteTarget(_)
+            | Command::RemoveGroups(_)
             | Command::Transfer(_)
     );
     let (before, after) = touched(entry);
