@@ -157,6 +157,20 @@ pub struct DiskReport {
     /// The serial number of its drive, as on the drive's label. For an absent disk, of the last known drive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial: Option<String>,
+    /// The devices under its folder.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub devices: Vec<Device>,
+}
+
+/// What fails as one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Device {
+    /// The kernel's boot id, which the servers of a machine share.
+    pub machine: String,
+    /// Such as `nvme0n1`.
+    pub name: String,
+    /// Whether the root file system is on it.
+    pub has_system: bool,
 }
 
 impl DiskReport {
@@ -188,6 +202,7 @@ impl DiskReport {
             node: None,
             folder: None,
             serial: None,
+            devices: Vec::new(),
         }
     }
 }

@@ -38,7 +38,6 @@ pub use disks::inventory::read_inventory;
 pub use disks::manager::{AdmitError, WatchConfig};
 pub use disks::open_disk::queue::DeleteError;
 pub use disks::open_disk::speed::{DiskSpeed, SpeedError};
-pub use disks::sysfs::block_device;
 pub use format::stamp::Stamp;
 pub use node::{DiskDevice, DiskFolder, InventoryEntry, Node, NodeConfig};
 pub use serve::{ExtraServices, SHARD_CLIENT_ROLES, ServeError, ServeLimits, ShardServer};

@@ -21,8 +21,8 @@ def heading(page):
 def test_every_page_shows_the_cluster(open_page):
     """Each page has what the commands say, and nothing is missing or unknown."""
     page = open_page()
-    expect(heading(page)).to_have_text("All your data is safe")
-    expect(page.get_by_text("1 more disk may fail, and every object")).to_be_visible()
+    expect(heading(page)).to_have_text("All data is there, on a single device")
+    expect(page.get_by_text("but no further device may fail")).to_be_visible()
     shown = {
         "Disks": "disk6",
         "Work": "Nothing is missing.",
@@ -126,7 +126,7 @@ def test_a_refusal_is_shown(open_page):
 def test_the_keyboard_is_enough(open_page):
     """Method: go to a disk and back out of a question with Tab, Enter and Escape alone."""
     page = open_page()
-    expect(heading(page)).to_have_text("All your data is safe")
+    expect(heading(page)).to_have_text("All data is there, on a single device")
 
     def press_until(name):
         for _ in range(60):

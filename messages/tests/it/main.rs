@@ -490,6 +490,7 @@ fn messages_of_the_shard_service() {
         node: None,
         folder: None,
         serial: None,
+        devices: Vec::new(),
     };
     let states = [
         DiskState::Serving,

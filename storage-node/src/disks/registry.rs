@@ -28,6 +28,7 @@ pub(crate) struct DiskLocation {
     pub(crate) serving: Option<DiskId>,
     /// Serial number of the drive under the disk that was last found there.
     pub(crate) serial: Option<String>,
+    pub(crate) devices: Vec<messages::shard_store::Device>,
     /// Whether a check of the location is running. No second one starts meanwhile.
     pub(crate) is_busy: bool,
     /// This stamp was found here while the disk was served from elsewhere. So this is a copy, which may be
@@ -78,6 +79,7 @@ impl DiskLocation {
             expected,
             serving: None,
             serial: None,
+            devices: Vec::new(),
             is_busy: false,
             copy_of: None,
             closing: Weak::new(),
@@ -251,6 +253,7 @@ impl DiskRegistry {
         {
             report.folder = Some(folder.display().to_string());
             report.serial.clone_from(&location.serial);
+            report.devices.clone_from(&location.devices);
         }
     }
 

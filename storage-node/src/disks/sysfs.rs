@@ -1,9 +1,10 @@
-//! Finds the serial number of the drive under a folder. An operator who replaces a drive recognises it by its
+//! Finds the drives under a folder, and their serial numbers. An operator who replaces a drive recognises it by its
 //! label.
 //!
 //! The kernel lists serial numbers in `/sys`, in a different place for each kind of drive. Partitions, encryption
 //! and volume managers between a file system and its drives are followed down to the drives.
 
+use messages::shard_store::Device;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -21,12 +22,34 @@ pub(crate) fn drive_serials(folder: &Path) -> Option<String> {
     serials_of_device(Path::new(SYSFS), device)
 }
 
-/// The block device under a folder, as a folder of `/sys`. For a partition, the whole device. `None` if the
-/// kernel knows none.
-pub fn block_device(folder: &Path) -> Option<PathBuf> {
-    let device = fs::metadata(folder).ok()?.dev();
-    let node = sysfs_node(Path::new(SYSFS), device)?;
-    Some(whole_disk(&node).to_owned())
+/// The drives under a folder. A file system without a block device stands for itself.
+pub(crate) fn devices(folder: &Path) -> Vec<Device> {
+    let Ok(machine) = fs::read_to_string("/proc/sys/kernel/random/boot_id") else {
+        return Vec::new();
+    };
+    let names = |folder| {
+        fs::metadata(folder)
+            .map(|it| drive_names(Path::new(SYSFS), it.dev()))
+            .unwrap_or_default()
+    };
+    let system = names(Path::new("/"));
+    let device = |name| Device {
+        machine: machine.trim().to_owned(),
+        has_system: system.contains(&name),
+        name,
+    };
+    names(folder).into_iter().map(device).collect()
+}
+
+fn drive_names(sys: &Path, device: u64) -> BTreeSet<String> {
+    let Some(node) = sysfs_node(sys, device) else {
+        return [format!("{}:{}", major(device), minor(device))].into();
+    };
+    let name = |drive: PathBuf| Some(drive.file_name()?.to_str()?.to_owned());
+    drives_under(&node, MAX_LAYERS)
+        .into_iter()
+        .filter_map(name)
+        .collect()
 }
 
 fn sysfs_node(sys: &Path, device: u64) -> Option<PathBuf> {
@@ -41,22 +64,27 @@ fn whole_disk(node: &Path) -> &Path {
 
 fn serials_of_device(sys: &Path, device: u64) -> Option<String> {
     let node = sysfs_node(sys, device)?;
-    let mut found = BTreeSet::new();
-    collect_serials(&node, MAX_LAYERS, &mut found);
-    let found: Vec<String> = found.into_iter().collect();
-    (!found.is_empty()).then(|| found.join(", "))
+    let found = BTreeSet::from_iter(
+        drives_under(&node, MAX_LAYERS)
+            .iter()
+            .filter_map(|it| read_serial(it)),
+    );
+    (!found.is_empty()).then(|| Vec::from_iter(found).join(", "))
 }
 
-fn collect_serials(node: &Path, layers: u8, found: &mut BTreeSet<String>) {
-    let Some(below) = layers.checked_sub(1) else {
-        return;
-    };
+fn drives_under(node: &Path, layers: u8) -> Vec<PathBuf> {
     let node = whole_disk(node);
-    let slaves = fs::read_dir(node.join("slaves")).into_iter().flatten();
-    for slave in slaves.filter_map(|slave| fs::canonicalize(slave.ok()?.path()).ok()) {
-        collect_serials(&slave, below, found);
+    let slaves = fs::read_dir(node.join("slaves"))
+        .into_iter()
+        .flatten()
+        .filter(|_| layers > 0);
+    let slaves = slaves.filter_map(|slave| fs::canonicalize(slave.ok()?.path()).ok());
+    let below = Vec::from_iter(slaves.flat_map(|slave| drives_under(&slave, layers - 1)));
+    if below.is_empty() {
+        vec![node.to_owned()]
+    } else {
+        below
     }
-    found.extend(read_serial(node));
 }
 
 /// The drive's serial number: NVMe, virtio, SCSI or SATA.
@@ -135,5 +163,12 @@ mod tests {
             );
         }
         assert_eq!(serials_of_device(sys, 0), None);
+        for (device, name) in [
+            (0x0001_0301, "nvme0n1"),
+            (0x0001_0305, "nvme0n1"),
+            (7, "0:7"),
+        ] {
+            assert_eq!(drive_names(sys, device), [name.to_owned()].into());
+        }
     }
 }

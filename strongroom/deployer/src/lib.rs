@@ -20,6 +20,7 @@ mod certificates;
 mod classes;
 mod data_disks;
 mod description;
+mod devices;
 mod disk_folders;
 mod haproxy;
 mod layout_check;
@@ -138,11 +139,12 @@ pub fn run(options: Options) -> Result<()> {
                 let steps = plan.steps.iter();
                 let steps: Vec<_> = steps.map(|step| step.to_string()).collect();
                 return write_json(
-                    &json!({ "steps": steps, "notes": plan.notes, "warnings": warnings }),
+                    &json!({ "steps": steps, "notes": plan.notes, "shared_devices": plan.shared_devices, "warnings": warnings }),
                 );
             }
             warn(&warnings);
             warn(&wanted.warnings);
+            warn(&plan.shared_devices);
             warn(&plan.notes);
             for step in &plan.steps {
                 write_line(&step.to_string())?;
@@ -179,6 +181,7 @@ pub fn run(options: Options) -> Result<()> {
                 _ => true,
             });
             warn(&wanted.warnings);
+            warn(&plan.shared_devices);
             perform::perform(&plan.steps, target, "apply the file again")?;
             health::wait(target, Duration::from_secs(60 * minutes))?;
             warn(&plan.notes);
@@ -186,7 +189,7 @@ pub fn run(options: Options) -> Result<()> {
             warn(&warnings);
             match target.json {
                 true => write_json(
-                    &json!({ "steps": plan.steps.len(), "notes": plan.notes, "warnings": warnings }),
+                    &json!({ "steps": plan.steps.len(), "notes": plan.notes, "shared_devices": plan.shared_devices, "warnings": warnings }),
                 ),
                 false => write_line("the cluster is whole"),
             }
@@ -239,6 +242,7 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
     }
     let mut plan = plan::plan(wanted, state.as_ref());
     plan.steps.splice(..0, first);
+    plan.shared_devices = devices::notes(wanted, state.as_ref())?;
     if let Some(state) = &state {
         take_back::refuse_former(wanted, state)?;
         let disks = layout_check::FutureDisks::new(wanted, state);

@@ -44,6 +44,7 @@ pub(super) struct ClusterState {
     pub(super) spinning: BTreeSet<DiskId>,
     /// Of the disks that serve.
     pub(super) space: BTreeMap<DiskId, DiskSpace>,
+    pub(super) shared_devices: Vec<String>,
     /// The profiles that have groups.
     pub(super) profiles: Vec<Profile>,
     /// The profile that the status shows. `None` if no server tells it.
@@ -175,6 +176,7 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         admin: target.connection_file()?.admin,
         settings: Some(settings),
         space: space.collect(),
+        shared_devices: status.iter().flat_map(|it| it.shared_devices()).collect(),
         removed: removed.collect(),
         profile,
         // Servers of earlier builds do not name their profiles.

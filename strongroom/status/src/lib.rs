@@ -21,6 +21,7 @@ pub mod capacity;
 pub mod checkup;
 pub mod classes;
 pub mod cluster_metrics;
+pub mod devices;
 pub mod disk_check;
 pub mod healing;
 pub mod recoding;

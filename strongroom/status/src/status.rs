@@ -44,6 +44,9 @@ pub struct ClusterStatus {
     /// None if no group has several shards on one of several servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_servers: Option<metadata::shared_servers::SharedServers>,
+    /// How many more devices may fail. None unless disks share devices, so that `health.tolerates` says too much.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spare_devices: Option<u32>,
     /// The events that may not be sent to their targets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub withheld_events: Vec<WithheldAt>,
@@ -224,6 +227,22 @@ impl ClusterStatus {
         }
     }
 
+    /// Such as "2 more disks may fail". `None` if there is no data on disks, or some cannot be read.
+    pub(crate) fn tolerance(&self) -> Option<(u32, String)> {
+        let disks = u32::try_from(self.health.as_ref()?.tolerates?).ok()?;
+        let (spare, unit) = self
+            .spare_devices
+            .map_or((disks, "disk"), |spare| (spare, "device"));
+        Some((
+            spare,
+            match spare {
+                0 => format!("no further {unit} may fail"),
+                1 => format!("1 more {unit} may fail"),
+                _ => format!("{spare} more {unit}s may fail"),
+            },
+        ))
+    }
+
     /// The disks that cannot be read.
     pub(crate) fn away(&self) -> Vec<DiskId> {
         let away = self.disks.iter().filter(|disk| !disk.is_readable());
@@ -274,6 +293,7 @@ pub mod samples {
             encryption: None,
             refused: None,
             shared_servers: None,
+            spare_devices: None,
             withheld_events: Vec::new(),
             trial: false,
             capacity: None,

@@ -28,12 +28,10 @@ impl ClusterStatus {
                 "data     whole; all objects are small, and lie on the metadata servers"
             )?,
             None => writeln!(f, "data     none stored")?,
-            Some(0) => writeln!(f, "data     whole, but no further disk may fail")?,
-            Some(n @ 1..) => writeln!(
-                f,
-                "data     whole; {} may fail",
-                plural(n.unsigned_abs().into(), "more disk", "more disks")
-            )?,
+            Some(0..) => match self.tolerance().unwrap_or_default() {
+                (0, text) => writeln!(f, "data     whole, but {text}")?,
+                (_, text) => writeln!(f, "data     whole; {text}")?,
+            },
             Some(_) if self.away().is_empty() => writeln!(
                 f,
                 "data     NOT WHOLE: the shards of some objects are lost; see `strongroom unreadable ls`"
@@ -153,6 +151,9 @@ impl fmt::Display for ClusterStatus {
         self.write_checkup(f)?;
         if let Some(shared) = &self.shared_servers {
             writeln!(f, "layout   {}", names.in_text(&shared.to_string()))?;
+        }
+        for shared in self.shared_devices() {
+            writeln!(f, "devices  {shared}")?;
         }
         for withheld in &self.withheld_events {
             writeln!(f, "events   {}", withheld.text(names))?;

@@ -110,16 +110,13 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
         );
     };
     let disks = |count: u32, one, many| plural(count.into(), one, many);
-    let spare = match health.tolerates {
+    let spare = match status.tolerance() {
         None if health.only_small_objects => {
             "All objects are small, and lie on the metadata servers.".to_owned()
         }
         None => "No data is stored yet.".to_owned(),
-        Some(..=0) => "Every object can be read, but no further disk may fail.".to_owned(),
-        Some(spare) => {
-            let spare = disks(spare.unsigned_abs(), "more disk", "more disks");
-            format!("{spare} may fail, and every object can still be read.")
-        }
+        Some((0, text)) => format!("Every object can be read, but {text}."),
+        Some((_, text)) => format!("{text}, and every object can still be read."),
     };
     let has_stopped = status
         .metadata
@@ -157,6 +154,12 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
             "No data is stored yet",
             "The cluster is empty.".to_owned(),
         ),
+        Redundancy::Full if status.depends_on_one_of_its_devices() => {
+            (Level::Warn, "Disks share a device", spare)
+        }
+        Redundancy::Full if status.spare_devices == Some(0) => {
+            (Level::Good, "All data is there, on a single device", spare)
+        }
         Redundancy::Full => (Level::Good, "All your data is safe", spare),
     }
 }

@@ -276,6 +276,7 @@ impl DiskHandle {
             node: None,
             folder: None,
             serial: None,
+            devices: Vec::new(),
         }
     }
 

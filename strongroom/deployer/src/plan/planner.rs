@@ -13,6 +13,7 @@ use types::{DiskId, NodeId};
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
     pub(crate) notes: Vec<String>,
+    pub(crate) shared_devices: Vec<String>,
     /// Whether a metadata server leaves, so that the ring key is replaced.
     pub(crate) replaces_ring_key: bool,
 }

@@ -11,6 +11,7 @@ use cluster_status::capacity::Capacity;
 use cluster_status::checkup;
 use cluster_status::classes::ClassStatus;
 use cluster_status::cluster_metrics::{ClusterMetrics, METADATA_TIMEOUT, TRAFFIC_ROWS};
+use cluster_status::devices::spare_devices;
 use cluster_status::status::{ClusterStatus, MetadataStatus, UpkeepStatus};
 use cluster_status::verdict::Verdict;
 use cluster_status::withheld_events::WithheldAt;
@@ -151,6 +152,7 @@ impl Report {
             encryption: self.encryption.map(str::to_owned),
             refused: None,
             shared_servers: None,
+            spare_devices: None,
             withheld_events: self.withheld(),
             trial: self.trial,
             capacity: None,
@@ -176,6 +178,9 @@ impl Report {
         status.shared_servers = table.as_ref().and_then(SharedServers::of);
         status.profile = set.unwrap_or(self.known_profile(table.as_ref()));
         if let Some(table) = &table {
+            let spare_disks = health.as_ref().and_then(|health| health.tolerates);
+            status.spare_devices =
+                spare_disks.and_then(|spare| spare_devices(table, all_disks, spare));
             status.classes = ClassStatus::all(table, &profiles, all_disks);
             let classes = status.classes.iter().map(|class| class.capacity);
             let of_flash = || Capacity::of(table, status.profile, all_disks);

@@ -1,14 +1,12 @@
-//! Checks that the file systems of disks are mounted, each on a device of its own.
+//! Checks that the file systems of disks are mounted.
 //!
 //! A mount point without its file system looks like an empty disk. If it became a disk, it would fill the root disk,
 //! and disappear below the file system as soon as that is mounted.
 
 use anyhow::{Result, bail};
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::ffi::OsStringExt;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// The mounted file systems.
@@ -124,30 +122,6 @@ fn sandbox_obstacle(folder: &Path, mounted: &str) -> Option<String> {
     })
 }
 
-/// Warns of disks on the same device: they are lost together.
-pub(crate) fn warn_of_shared_devices(folders: &[PathBuf]) {
-    let mut devices: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for folder in folders {
-        if let Some(device) = device(folder) {
-            let on_it = devices.entry(device).or_default();
-            on_it.push(folder.display().to_string());
-        }
-    }
-    for folders in devices.into_values().filter(|folders| folders.len() > 1) {
-        let disks = folders.len();
-        let folders = folders.join(", ");
-        tracing::warn!("{disks} disks are on the same device, and are lost together: {folders}");
-    }
-}
-
-/// The device that a folder is on; for a partition, the whole device.
-fn device(folder: &Path) -> Option<String> {
-    match storage_node::block_device(folder) {
-        Some(device) => Some(device.display().to_string()),
-        None => Some(fs::metadata(folder).ok()?.dev().to_string()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -191,18 +165,5 @@ mod tests {
         );
         assert_eq!(missing("/srv/disk-20"), None);
         assert_eq!(missing("/srv"), None);
-    }
-
-    /// Folders of the same file system are on the same device.
-    #[test]
-    fn folders_of_one_device_are_known() {
-        let scratch = tempfile::tempdir().unwrap();
-        let (one, other) = (scratch.path().join("0"), scratch.path().join("1"));
-        for folder in [&one, &other] {
-            fs::create_dir(folder).unwrap();
-        }
-        assert!(device(&one).is_some());
-        assert_eq!(device(&one), device(&other));
-        assert_ne!(device(&one), device(Path::new("/proc")));
     }
 }

@@ -255,7 +255,6 @@ impl RunningStorageServer {
             servers.0.storage_addresses(),
         );
         let identity = config.identity();
-        mounts::warn_of_shared_devices(config.disks.all());
         mounts::warn_of_sandbox(config.disks.all());
         let (disks, folders) = match config.folders {
             Some(folders) => (folders.expected(&table), folders),
