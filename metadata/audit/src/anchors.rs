@@ -2,7 +2,7 @@
 //! have to change the rows of all of them.
 
 use crate::state::{Audit, CallAudit};
-use crate::switch::{AuditSettings, FOLLOW_INTERVAL};
+use crate::switch::{AuditSettings, FOLLOW_INTERVAL, TRIMMING};
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
 use messages::metadata::MetadataError;
@@ -39,12 +39,7 @@ impl Audit {
         );
         let anchoring = Schedule::every(INTERVAL).pause_first().and_at_shutdown();
         jobs.start("anchors of the audit", anchoring, self, Anchors::default());
-        jobs.start(
-            "trimming of the audit",
-            Schedule::every(TRIM_INTERVAL),
-            self,
-            Trimming,
-        );
+        jobs.start(TRIMMING, Schedule::every(TRIM_INTERVAL), self, Trimming);
     }
 }
 

@@ -25,7 +25,7 @@ use messages::metadata::MetadataError;
 use messages::service::AuditRule;
 use messages::sign_in::SignedIn;
 use messages::trail::{AuditKind, AuditRecord};
-use metadata_trail::{AuditTrail, TrailError};
+use metadata_trail::{Allowance, AuditTrail, TrailError};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::HashSet;
@@ -258,8 +258,17 @@ impl CallAudit {
 
     pub(crate) async fn append(&self, records: &[AuditRecord]) -> Result<(), MetadataError> {
         self.check_open()?;
+        // Operators must be able to make room.
+        let allowance = match records
+            .iter()
+            .all(|it| it.kind == AuditKind::Command && it.caller.starts_with("operator "))
+        {
+            true => Allowance::Reserve,
+            false => Allowance::Free,
+        };
         let records = records.iter().map(codec::encode).collect();
-        let written = tokio::time::timeout(WRITE_TIMEOUT, self.trail.append(records)).await;
+        let written =
+            tokio::time::timeout(WRITE_TIMEOUT, self.trail.append_with(records, allowance)).await;
         match written {
             Ok(written) => written.map_err(|error: TrailError| error.to_string()),
             Err(_) => Err("the audit trail is too slow".to_owned()),
@@ -321,6 +330,24 @@ impl Audit {
             }
             None => PendingRecord::Off { caller, path, body },
         })
+    }
+
+    /// Checks that a request could be recorded now. Only a trail that has failed gets a record for that.
+    ///
+    /// # Errors
+    /// As the request would.
+    pub async fn probe(&self) -> Result<(), MetadataError> {
+        let Some(recorder) = self.active_audit().await.filter(|it| it.trail.fails()) else {
+            return Ok(());
+        };
+        let record = AuditRecord {
+            time: self.core.log.wall_now(),
+            kind: AuditKind::Read,
+            call: "probe".to_owned(),
+            caller: recorder.own_name(),
+            ..AuditRecord::default()
+        };
+        recorder.append(&[record]).await
     }
 
     /// Records that a person's certificate does not allow a call. What is routine if it is allowed is routine here, too.

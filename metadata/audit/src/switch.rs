@@ -12,11 +12,12 @@ use metadata_raft::RaftNode;
 use metadata_state::feature_level;
 use std::sync::Arc;
 use std::time::Duration;
-use types::cluster_settings::SettingValues;
+use types::cluster_settings::{Setting, SettingValues};
 use types::codec;
 
 /// How often a server that gets no calls reads the cluster's settings.
 pub(crate) const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const TRIMMING: &str = "trimming of the audit";
 
 impl Audit {
     /// Whether this server was started with a folder for the trail.
@@ -70,6 +71,7 @@ impl Audit {
 #[derive(Default)]
 pub(crate) struct AuditSettings {
     compacts: bool,
+    days: Option<u64>,
 }
 
 impl Job<Audit> for AuditSettings {
@@ -82,6 +84,10 @@ impl Job<Audit> for AuditSettings {
             }
             confirmed => confirmed?,
         };
+        let days = audit.core.settings.number(Setting::AUDIT_DAYS);
+        if std::mem::replace(&mut self.days, days) != days {
+            audit.core.jobs.wake(TRIMMING);
+        }
         if let (false, Some(recorder)) = (self.compacts, audit.recorder.get())
             && audit.core.read(feature_level::of_cluster).await? >= feature_level::COMPACT_TRAILS
         {

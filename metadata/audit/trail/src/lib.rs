@@ -28,6 +28,7 @@ mod writer;
 pub use follower::TrailFollower;
 pub use mover::{Retention, TrailMover};
 pub use store::{StoreFuture, StoredTrail, TrailStore};
+pub use writer::Allowance;
 
 use chain::TrailFrame;
 use disk::DiskIo;
@@ -63,6 +64,7 @@ pub enum TrailError {
 /// Records for one frame.
 struct Append {
     records: Vec<Vec<u8>>,
+    allowance: Allowance,
     /// Answered once they are durable.
     done: Option<oneshot::Sender<Result<(), TrailError>>>,
 }
@@ -73,6 +75,7 @@ struct TrailState {
     head: TrailHead,
     /// The file that is being written.
     open_file: Option<u32>,
+    fails: bool,
 }
 
 /// The trail of this server.
@@ -153,19 +156,52 @@ impl AuditTrail {
     /// # Errors
     /// When they may not be.
     pub async fn append(&self, records: Vec<Vec<u8>>) -> Result<(), TrailError> {
+        self.append_with(records, Allowance::Free).await
+    }
+
+    /// The same for records that may need the reserve.
+    ///
+    /// # Errors
+    /// When they may not be durable.
+    pub async fn append_with(
+        &self,
+        records: Vec<Vec<u8>>,
+        allowance: Allowance,
+    ) -> Result<(), TrailError> {
         let (done, written) = oneshot::channel();
         let done = Some(done);
-        let sent = self.queue.send(Append { records, done }).await;
+        let sent = self
+            .queue
+            .send(Append {
+                records,
+                allowance,
+                done,
+            })
+            .await;
         sent.map_err(|_| TrailError::Closed)?;
         written.await.unwrap_or(Err(TrailError::Closed))
     }
 
     /// Appends records with the next frame, without waiting for it. They are lost if the server fails before.
     pub async fn append_later(&self, records: Vec<Vec<u8>>) {
-        let done = None;
-        if self.queue.send(Append { records, done }).await.is_err() {
+        let (allowance, done) = (Allowance::Reserve, None);
+        if self
+            .queue
+            .send(Append {
+                records,
+                allowance,
+                done,
+            })
+            .await
+            .is_err()
+        {
             tracing::warn!("an outcome was not recorded: the audit trail is closed");
         }
+    }
+
+    /// Whether the last append has failed, or has needed the reserve.
+    pub fn fails(&self) -> bool {
+        self.state.lock().fails
     }
 
     /// The present end.

@@ -133,6 +133,21 @@ async fn a_full_trail_notices_room_without_an_append() {
     }
 }
 
+#[tokio::test]
+async fn a_disk_without_a_free_byte_has_a_reserve() {
+    let disk = SimDisk::new(5);
+    let trail = open_on(&disk).await.unwrap();
+    trail.append(record(0)).await.unwrap();
+    disk.set_capacity(ByteCount::new(0));
+    while trail.append(record(0)).await.is_ok() {}
+    let before = trail.head().records;
+    trail
+        .append_with(record(0), crate::Allowance::Reserve)
+        .await
+        .unwrap();
+    assert!(trail.head().records > before && trail.fails() && trail.timer().is_full());
+}
+
 /// A disk that fails or is full refuses records. Once it works again, the trail goes on and is whole.
 #[tokio::test]
 async fn failures_are_answered_and_pass() {

@@ -29,6 +29,8 @@ const FRAME: usize = 1 << 20;
 /// So many files of the trail still fit on the disk when a new one begins. The metadata log needs this room: without
 /// an audit the cluster refuses requests, and without a log it loses its servers.
 const FILES_LEFT: u64 = 4;
+/// The reserve is this part of a file.
+const RESERVE_PART: u64 = 16;
 /// Between two looks at a full disk.
 const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -37,6 +39,15 @@ struct OpenTrailFile {
     file: FrameFile,
     at: u64,
     frame: u64,
+    size: u64,
+}
+
+/// How far a write may go.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Allowance {
+    Free,
+    /// On a full disk it uses the end of the open file, which is allocated already, or else a small new file.
+    Reserve,
 }
 
 pub(super) struct TrailWriter {
@@ -48,8 +59,6 @@ pub(super) struct TrailWriter {
     /// The end of the trail. `None`: it has to be read back.
     head: Option<TrailHead>,
     file: Option<OpenTrailFile>,
-    /// The last append has failed.
-    fails: bool,
     orders: watch::Sender<PackingOrder>,
 }
 
@@ -70,7 +79,6 @@ impl TrailWriter {
             file_size,
             head: None,
             file: None,
-            fails: false,
             orders,
         };
         writer.recover().await?;
@@ -94,15 +102,19 @@ impl TrailWriter {
                 appends.push(next);
             }
             let timed = timer.begin();
-            let written = self.write(&appends).await;
-            drop(timed);
-            timer.set_full(written.as_ref().is_err_and(disk::is_full));
-            let written = written.map_err(|error| TrailError::Disk(error.to_string()));
+            let written = self.write(&appends, Allowance::Free).await;
+            let is_full = written.as_ref().is_err_and(disk::is_full);
+            timer.set_full(is_full);
             self.report(written.as_ref().err());
-            for done in appends.into_iter().filter_map(|append| append.done) {
-                // Whoever asked may have given up.
-                drop(done.send(written.clone()));
+            let reserved = Vec::from_iter(
+                appends.extract_if(.., |it| is_full && it.allowance == Allowance::Reserve),
+            );
+            answer(appends, written);
+            if !reserved.is_empty() {
+                let written = self.write(&reserved, Allowance::Reserve).await;
+                answer(reserved, written);
             }
+            drop(timed);
         }
         if let Some(open) = self.file.take() {
             self.trim(&open.file, open.at).await;
@@ -129,9 +141,9 @@ impl TrailWriter {
     }
 
     /// Logs when the trail fails, and when it works again.
-    fn report(&mut self, failure: Option<&TrailError>) {
-        if self.fails != failure.is_some() {
-            self.fails = failure.is_some();
+    fn report(&self, failure: Option<&io::Error>) {
+        if std::mem::replace(&mut self.shared.lock().fails, failure.is_some()) != failure.is_some()
+        {
             match failure {
                 Some(error) => tracing::error!(%error, "requests fail until they can be audited"),
                 None => tracing::warn!("the audit trail can be written again"),
@@ -140,7 +152,7 @@ impl TrailWriter {
     }
 
     /// Writes one frame, and returns once it is durable.
-    async fn write(&mut self, appends: &[Append]) -> io::Result<()> {
+    async fn write(&mut self, appends: &[Append], allowance: Allowance) -> io::Result<()> {
         let head = match self.head {
             Some(head) => head,
             None => self.recover().await?,
@@ -149,12 +161,20 @@ impl TrailWriter {
         let (plain, after) = TrailFrame::encode(head, records);
         let mut open = match self.file.take() {
             Some(open) => open,
-            None => self.next_file().await?,
+            None => self.next_file(allowance).await?,
         };
         let mut buffer = open.file.encode(open.frame, &plain);
-        if open.frame > 0 && open.at + buffer.len() as u64 > self.file_size.get() {
+        let end = open.at + buffer.len() as u64;
+        if allowance == Allowance::Free
+            && end + self.reserve() > open.size
+            && !self.has_room().await?
+        {
+            self.file = Some(open);
+            return Err(no_room());
+        }
+        if open.frame > 0 && end > open.size {
             self.trim(&open.file, open.at).await;
-            open = self.next_file().await?;
+            open = self.next_file(allowance).await?;
             buffer = open.file.encode(open.frame, &plain);
         }
         let length = buffer.len() as u64;
@@ -178,21 +198,24 @@ impl TrailWriter {
         self.shared.lock().head = head;
     }
 
-    async fn next_file(&mut self) -> io::Result<OpenTrailFile> {
+    fn reserve(&self) -> u64 {
+        (self.file_size.get() / RESERVE_PART).next_multiple_of(BLOCK as u64)
+    }
+
+    async fn next_file(&mut self, allowance: Allowance) -> io::Result<OpenTrailFile> {
         let disk = Arc::clone(&self.disk);
         let disk = disk.as_ref();
-        if !self.has_room().await? {
-            return Err(io::Error::new(
-                io::ErrorKind::StorageFull,
-                "the disk has too little space",
-            ));
-        }
+        let size = match allowance {
+            Allowance::Reserve => self.reserve().max(2 * BLOCK as u64),
+            Allowance::Free if self.has_room().await? => self.file_size.get(),
+            Allowance::Free => return Err(no_room()),
+        };
         let last = file_numbers(disk).await?.last().copied();
         let number = last.map_or(1, |last| last + 1);
         let name = file_name(number);
         let kind = FrameFileKind::Trail;
         let sealing = self.sealing.of(kind);
-        let created = FrameFile::create(disk, &name, kind, number, self.file_size, &sealing);
+        let created = FrameFile::create(disk, &name, kind, number, ByteCount::new(size), &sealing);
         let file = match created.await {
             Ok(file) => file,
             Err(error) => {
@@ -210,6 +233,7 @@ impl TrailWriter {
             file,
             at: BLOCK as u64,
             frame: 0,
+            size,
         })
     }
 
@@ -295,4 +319,16 @@ impl TrailWriter {
         }
         Ok(head)
     }
+}
+
+fn answer(appends: Vec<Append>, written: io::Result<()>) {
+    let written = written.map_err(|error| TrailError::Disk(error.to_string()));
+    for done in appends.into_iter().filter_map(|append| append.done) {
+        // Whoever asked may have given up.
+        drop(done.send(written.clone()));
+    }
+}
+
+fn no_room() -> io::Error {
+    io::Error::new(io::ErrorKind::StorageFull, "the disk has too little space")
 }
