@@ -73,6 +73,7 @@ pub use error::{
 pub use fair::share::Share;
 pub use fair::turns::{FairTurns, Turn};
 pub use nodes::{BeginScrubError, RemoteStorageNode, ScrubReport, StorageNodes, UnresponsiveNode};
+pub use probe::{ListenerProbe, ProbeTargets};
 pub use read::download::{Download, ObjectBody, ObjectHead};
 pub use read::many::{LocatedRange, ReadMemory, WantedRange};
 pub use session::metadata_router::{LocalMetadata, MetadataRouter, ROLE_REFUSED, RemoteMetadata};

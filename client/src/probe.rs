@@ -1,7 +1,7 @@
 //! Probes: this gateway tries a write and a read when the leader asks whether it works (`docs/design/verdict.md`).
 //!
 //! ```text
-//! renew the session: a commit --> read the groups --> write a block to each disk of one group, and read it back
+//! its own listeners --> renew the session --> read the groups --> write a block to each disk of one group, and read it back
 //! ```
 //!
 //! A probe stores no object and no shard. It never changes which disks uploads avoid.
@@ -33,11 +33,23 @@ const LATE_DISK_GRACE: Duration = Duration::from_millis(500);
 /// Each group is chosen by what the disks of the earlier ones have answered.
 const MAX_GROUPS_TRIED: usize = 8;
 
+/// What a probe tries besides the metadata servers.
+pub struct ProbeTargets {
+    pub disks: Arc<dyn DiskProbes>,
+    pub listeners: Arc<dyn ListenerProbe>,
+}
+
+/// Tries the addresses at which clients reach this gateway.
+pub trait ListenerProbe: Send + Sync {
+    /// The error says why a client would fail.
+    fn probe(&self) -> futures::future::BoxFuture<'_, Result<(), String>>;
+}
+
 impl Client {
     /// Answers the leader's requests for probes, until the shutdown. `None`: this process serves no S3.
-    pub fn start_probes(&self, disks: Option<Arc<dyn DiskProbes>>) {
+    pub fn start_probes(&self, targets: Option<ProbeTargets>) {
         let (context, stop) = (Arc::clone(&self.context), self.stop.subscribe());
-        let work = background::until_stopped(stop, run(context, disks));
+        let work = background::until_stopped(stop, run(context, targets));
         self.tasks
             .lock()
             .push(OwnedTask::spawn(essential("probes", work)));
@@ -45,7 +57,7 @@ impl Client {
 }
 
 /// The question stays open during a probe, so that the leader can tell a slow gateway from a dead one.
-async fn run(context: Arc<ClientContext>, disks: Option<Arc<dyn DiskProbes>>) {
+async fn run(context: Arc<ClientContext>, targets: Option<ProbeTargets>) {
     let (asked, mut wanted) = watch::channel(None);
     let (ended, mut outcomes) = watch::channel(None);
     let started = Instant::now();
@@ -75,8 +87,11 @@ async fn run(context: Arc<ClientContext>, disks: Option<Arc<dyn DiskProbes>>) {
             let Some(round) = *wanted.borrow_and_update() else {
                 continue;
             };
-            let outcome = match &disks {
-                Some(disks) => probe(&context, &**disks).await,
+            let outcome = match &targets {
+                Some(targets) => match targets.listeners.probe().await {
+                    Ok(()) => probe(&context, &*targets.disks).await,
+                    Err(why) => ProbeOutcome::Failed(why),
+                },
                 None => ProbeOutcome::NoService,
             };
             ended.send_replace(Some((round, outcome)));

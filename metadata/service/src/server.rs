@@ -55,7 +55,7 @@ impl MetadataServer {
         let reclaimer = Reclaimer::start(&core, &recovery, &recoder);
         let destructions = Destructions::start(&core, &audit, &keys, &objects, &transfers);
         let usage = Usage::new(&core);
-        let health = Health::new(&core, &recovery, &fleet, &transfers, &recoder);
+        let health = Health::new(&core, &audit, &recovery, &fleet, &transfers, &recoder);
         Arc::new(Self {
             core,
             audit,

@@ -9,23 +9,11 @@ use messages::admin::ServerRole;
 use messages::metadata::MetadataError;
 use messages::shard_store::DiskState;
 use messages::{AdminService, Approvals};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{DigitallySignedStruct, SignatureScheme};
+use server::certificates::greeting::Greeter;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::io::AsyncWriteExt;
-use tokio_rustls::TlsConnector;
 use types::cluster_settings::SettingsReport;
 use types::profile::DiskClass;
 use types::{DiskId, HostAddress, NodeId, Profile};
-
-/// How long a gateway may take to show its certificate.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
-/// The header of the PROXY protocol for a connection that has no other client.
-const OWN_CONNECTION: &[u8] = b"PROXY UNKNOWN\r\n";
 
 /// A cluster as it is.
 #[derive(Clone, Debug, Default)]
@@ -230,9 +218,7 @@ fn look_at_proxies(machine: &Machine, wanted: &ClusterDescription, state: &mut C
 
 fn look_at_gateway(machine: &Machine, state: &mut ClusterState) -> Result<()> {
     let address = machine.at(ports(ServerRole::Gateway).listen);
-    let greet = |first: &'static [u8]| host::runtime::block_on(shown_certificate(&address, first));
-    // The operator may work on a machine that the gateway knows as a proxy.
-    let Ok(shown) = greet(&[]).or_else(|_| greet(OWN_CONNECTION)) else {
+    let Ok(shown) = host::runtime::block_on(Greeter::default().greet(&address)) else {
         state.silent_gateways.insert(machine.name.clone());
         return Ok(());
     };
@@ -242,73 +228,4 @@ fn look_at_gateway(machine: &Machine, state: &mut ClusterState) -> Result<()> {
         state.other_certificates.insert(machine.name.clone());
     }
     Ok(())
-}
-
-/// The certificate that a server shows, whoever has signed it. The server gets only `first` and the handshake.
-async fn shown_certificate(address: &HostAddress, first: &[u8]) -> Result<CertificateDer<'static>> {
-    let config = ca::provider::client_builder();
-    let provider = Arc::clone(config.crypto_provider());
-    let config = config
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)))
-        .with_no_client_auth();
-    let name = ServerName::try_from(address.host())?;
-    let greeted = async {
-        let mut socket = rpc::connect_tcp(address, "the file").await?;
-        socket.write_all(first).await?;
-        TlsConnector::from(Arc::new(config))
-            .connect(name, socket)
-            .await
-    };
-    let stream = tokio::time::timeout(GREETING_TIMEOUT, greeted).await??;
-    let shown = stream
-        .get_ref()
-        .1
-        .peer_certificates()
-        .and_then(<[_]>::first);
-    Ok(shown
-        .context("it shows no certificate")?
-        .clone()
-        .into_owned())
-}
-
-/// Accepts every certificate, since it is only compared.
-#[derive(Debug)]
-struct AnyCertificate(Arc<CryptoProvider>);
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let known = &self.0.signature_verification_algorithms;
-        rustls::crypto::verify_tls12_signature(message, certificate, signature, known)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let known = &self.0.signature_verification_algorithms;
-        rustls::crypto::verify_tls13_signature(message, certificate, signature, known)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
 }

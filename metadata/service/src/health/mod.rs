@@ -15,6 +15,7 @@ use messages::healing::HealingStatus;
 use messages::metadata::MetadataError;
 use messages::row_cache::RowCacheState;
 use messages::upkeep::ClusterHealth;
+use metadata_audit::Audit;
 use metadata_core::Core;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use types::{DiskId, NodeId};
 /// Collects what servers report, and what the other parts know.
 pub struct Health {
     core: Arc<Core>,
+    audit: Arc<Audit>,
     recovery: Arc<Recovery>,
     fleet: Arc<Fleet>,
     transfers: Arc<Transfers>,
@@ -49,6 +51,7 @@ struct Heard {
 impl Health {
     pub(crate) fn new(
         core: &Arc<Core>,
+        audit: &Arc<Audit>,
         recovery: &Arc<Recovery>,
         fleet: &Arc<Fleet>,
         transfers: &Arc<Transfers>,
@@ -56,6 +59,7 @@ impl Health {
     ) -> Arc<Self> {
         Arc::new(Self {
             core: Arc::clone(core),
+            audit: Arc::clone(audit),
             recovery: Arc::clone(recovery),
             fleet: Arc::clone(fleet),
             transfers: Arc::clone(transfers),

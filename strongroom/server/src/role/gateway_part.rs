@@ -1,8 +1,9 @@
 //! The gateway part of a process: the data path, S3 and the admin API.
 
+use super::listener_probe::S3Listeners;
 use crate::certificates::s3_certificate::{self, CertificateFiles};
 use anyhow::Result;
-use client::{Client, ClientConfig, RemoteMetadata};
+use client::{Client, ClientConfig, ProbeTargets, RemoteMetadata};
 use gateway::{
     AdminConfig, AdminOperations, Authenticator, EventConfig, Gateway, GatewayConfig,
     IdentityProvider, LeaderConfig, Limits, SharingConfig, StatusReporter, TlsEndpoint,
@@ -90,7 +91,6 @@ impl GatewayPart {
         };
         let client = Client::start(config.client, Arc::clone(&servers) as _, shards);
         client.start_recoding();
-        client.start_probes(config.probes);
         let (s3_tls, certificate) = match config.s3_tls {
             Some(tls) => (Some(tls.endpoint), tls.certificate),
             None => (None, None),
@@ -120,6 +120,13 @@ impl GatewayPart {
         };
         let authenticator = Authenticator::new(servers);
         let gateway = Gateway::start(gateway, Arc::clone(&client), authenticator).await?;
+        let bound = gateway.addresses();
+        let listeners = Arc::new(S3Listeners {
+            http: bound.s3,
+            https: bound.s3_tls,
+            greeter: Default::default(),
+        });
+        client.start_probes(config.probes.map(|disks| ProbeTargets { disks, listeners }));
         Ok(Self {
             gateway,
             client,

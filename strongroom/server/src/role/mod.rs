@@ -22,6 +22,7 @@ pub mod gateway;
 pub(crate) mod gateway_part;
 mod group_table_file;
 mod identity_providers;
+mod listener_probe;
 pub mod metadata;
 pub mod metadata_args;
 pub mod metadata_settings;

@@ -23,13 +23,13 @@ use super::Health;
 use crate::fleet::healing::Maintenances;
 use gateways::ExpectedGateway;
 use messages::admin::ServerRole;
-use messages::checkup::{Checkup, GatewayCheck, Part, ProbeReport, ReplicaCheck};
+use messages::checkup::{Checkup, GatewayCheck, GatewayState, Part, ProbeReport, ReplicaCheck};
 use messages::jobs::ServerJobs;
 use messages::metadata::MetadataError;
 use metadata_state::apply::SESSION_TTL_MS;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{NODES, SESSIONS};
+use metadata_state::tables::{KEKS, NODES, SESSIONS};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
@@ -63,20 +63,50 @@ impl Health {
 
     pub(crate) async fn checkup(&self, max_age_ms: u64) -> Result<Checkup, MetadataError> {
         let gateways = self.check_gateways(Duration::from_millis(max_age_ms));
-        let (gateways, replicas, flapping, jobs) = tokio::join!(
+        let (refusal, gateways, mut replicas, flapping, jobs) = tokio::join!(
+            self.refusal_of_requests(),
             gateways,
             self.check_replicas(CHECKUP_TIMEOUT),
             self.fleet.flapping(),
             self.jobs_of_cluster()
         );
-        let jobs = jobs?;
+        let (jobs, mut gateways) = (jobs?, gateways?);
+        if let Some(why) = refusal? {
+            let working = gateways
+                .iter_mut()
+                .filter(|it| it.state == GatewayState::Works);
+            working.for_each(|it| it.state = GatewayState::Fails(why.clone()));
+        }
+        replicas
+            .iter_mut()
+            .for_each(|it| it.trail_full &= self.core.is_audited());
         Ok(Checkup {
-            gateways: gateways?,
+            gateways,
             replicas,
             flapping: flapping?,
             troubles: self.troubles(),
             failing_jobs: jobs.iter().flat_map(ServerJobs::failing).collect(),
             panicked_jobs: jobs.iter().flat_map(ServerJobs::panicked).collect(),
+        })
+    }
+
+    /// A request also needs a bucket's key and an audit record, which the probe of a gateway does not.
+    async fn refusal_of_requests(&self) -> Result<Option<String>, MetadataError> {
+        let keyring = std::sync::Arc::clone(&self.core.keyring);
+        let unopened = self.core.read(move |store| {
+            let first = KEKS.entries(store, &[]).next().transpose()?;
+            Ok(first.and_then(|((bucket, version), row)| {
+                keyring.rewrap(bucket, version, &row.wrapped).err()
+            }))
+        });
+        Ok(match unopened.await? {
+            Some(error) => Some(format!(
+                "the leader cannot use the key of a bucket: {error}"
+            )),
+            None => match timeout(CHECKUP_TIMEOUT, self.audit.probe()).await {
+                Ok(probed) => probed.err().map(|error| error.to_string()),
+                Err(_) => Some("the audit trail is too slow".to_owned()),
+            },
         })
     }
 
