@@ -10,6 +10,8 @@ use types::id::NodeId;
 
 /// A longer name, note or error is cut.
 pub const MAX_TEXT_BYTES: usize = 400;
+/// The job that fails while a volume of its server is almost full.
+pub const FREE_SPACE: &str = "free space";
 
 /// One job of one server. It has no names of buckets, objects or users.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -290,6 +290,11 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "Failed attempts to deliver events to a notification target",
     ),
     (
+        "strongroom_volume_free_bytes",
+        "Free space on a volume of this server that is no data disk",
+    ),
+    ("strongroom_volume_size_bytes", "The size of such a volume"),
+    (
         "strongroom_metadata_disk_full",
         "1 while a metadata server's disk is almost full",
     ),

@@ -204,6 +204,10 @@ fn by_name(all: &[FailingJob]) -> impl Iterator<Item = (&FailingJob, String)> {
 
 fn failing_job((job, others): (&FailingJob, String)) -> Finding {
     let (name, server, time) = (&job.name, job.server, Seconds(job.seconds));
+    if name == messages::jobs::FREE_SPACE {
+        let text = format!("is almost full on {server}{others}; `strongroom jobs` names it");
+        return Finding::new(Level::Warn, "A volume is almost full", "volume", text);
+    }
     let text =
         format!("{name:?} has failed on {server} for {time}{others}; `strongroom jobs` says why");
     Finding::new(Level::Warn, "A background job keeps failing", "job", text)

@@ -415,6 +415,14 @@ impl RunningGateway {
         let fitness = Arc::<GatewayFitness>::default();
         let jobs = Arc::<Jobs>::default();
         process.start_renewal(&servers, &jobs);
+        let mut space = super::free_space::FreeSpace::beside(process.certificate());
+        space.volumes.extend(
+            config
+                .events
+                .as_ref()
+                .map(|it| ("events", it.folder.clone())),
+        );
+        space.start(&jobs);
         crate::panics::remember_beside(process.certificate(), &jobs);
         let listed = Arc::clone(&jobs);
         let reporter = VitalsReporter::new(

@@ -101,6 +101,18 @@ impl RunningMetadataServer {
     fn start_jobs(&self, config: MetadataSettings) -> Result<()> {
         let (home, replica) = (&self.home, &self.replica);
         crate::panics::remember_beside(&home.certificate(), replica.server().jobs());
+        let space = super::free_space::FreeSpace {
+            volumes: vec![
+                ("server", home.folder().to_owned()),
+                ("log", home.log()),
+                ("rows", home.row_store()),
+                ("audit", home.audit()),
+                ("backups", self.registrar_config.backups.path.clone()),
+            ],
+            // The audit trail stops at five files.
+            least: 8 * config.sizes.file.get(),
+        };
+        space.start(replica.server().jobs());
         mounts::warn_of_sandbox(config.backups.as_slice());
         self.start_backups(config.backup_s3);
         self.start_renewal(config.renew_before_days);

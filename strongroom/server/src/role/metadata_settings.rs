@@ -130,7 +130,7 @@ const MIN_KEPT_ENTRIES: u64 = 100;
 /// Sizes of the log and of the cache of rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogSizes {
-    file: ByteCount,
+    pub(super) file: ByteCount,
     snapshot_after: ByteCount,
     keep_entries: u64,
     cache: RowCacheConfig,

@@ -18,6 +18,7 @@
 
 mod audit_sinks;
 pub(crate) mod event_targets;
+mod free_space;
 pub mod gateway;
 pub(crate) mod gateway_part;
 mod group_table_file;

@@ -281,6 +281,7 @@ impl RunningStorageServer {
         });
         let storage = storage.await;
         process.start_renewal(&servers, storage.keeper.jobs());
+        super::free_space::FreeSpace::beside(process.certificate()).start(storage.keeper.jobs());
         crate::panics::remember_beside(process.certificate(), storage.keeper.jobs());
 
         let own = Arc::clone(&storage.node) as Arc<dyn ShardStore>;
