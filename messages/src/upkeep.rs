@@ -64,6 +64,9 @@ pub struct RepairTask {
     pub profile: Profile,
     /// The group's epoch in which this was decided. The report contains it.
     pub epoch: Epoch,
+    /// Whether its chunks may have no shard to spare.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_urgent: bool,
 }
 
 /// A report that every shard of a run is intact and durable on the slot's disk.

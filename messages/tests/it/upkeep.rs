@@ -36,6 +36,7 @@ fn tasks_and_reports() {
         chunks,
         profile: profile(),
         epoch,
+        is_urgent: false,
     };
     golden("repair-tasks", &vec![repair]);
     golden("repaired", &vec![CompletedRepair { at, epoch }]);

@@ -324,6 +324,7 @@ impl UpkeepWorker {
             chunks: u32::try_from(last - first + 1).expect("a run is short"),
             profile: group.profile,
             epoch: task.epoch,
+            is_urgent: false,
         };
         if self.repair_run(disk, of_run, table).await {
             return true;

@@ -218,6 +218,7 @@ impl UpkeepService for Service {
             chunks: 1,
             profile: profile(),
             epoch: Epoch(1),
+            is_urgent: false,
         };
         ready(due.map(task).collect())
     }

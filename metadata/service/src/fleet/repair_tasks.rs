@@ -25,6 +25,7 @@ struct RepairSearch {
     /// Where to go on: a group, and a chunk in it.
     from: (GroupId, ChunkId),
     tally: Option<Arc<RepairTally>>,
+    away: Vec<DiskId>,
     tasks: Vec<RepairTask>,
     /// Groups whose table is behind the namespace in this slot, though no slot of theirs is moving.
     behind: Vec<EndMove>,
@@ -38,7 +39,9 @@ impl Fleet {
         after: Option<RunSlot>,
     ) -> Result<Vec<RepairTask>, MetadataError> {
         let group = after.map_or(GroupId::new(0), |at| at.group);
+        let away = self.disk_reports.lock().healing.away.clone();
         let mut search = RepairSearch {
+            away,
             disk,
             from: (group, first_behind(group, after)),
             tally: None,
@@ -138,7 +141,15 @@ impl RepairSearch {
                     });
                     break;
                 }
+                let mut lacking = 0;
+                for (other, member) in of.slots() {
+                    lacking += usize::from(
+                        self.away.contains(&member.disk)
+                            || REPAIRS.contains(store, &(group, first_chunk, other))?,
+                    );
+                }
                 self.tasks.push(RepairTask {
+                    is_urgent: lacking >= of.profile.parity_shards(),
                     at,
                     chunks: row.chunks,
                     profile: of.profile,

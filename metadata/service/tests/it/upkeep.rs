@@ -329,6 +329,7 @@ async fn bad_shards_are_repaired() {
         chunks: 3,
         profile: profile(),
         epoch,
+        is_urgent: false,
     };
     assert_eq!(tasks, [task]);
 

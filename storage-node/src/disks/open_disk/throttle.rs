@@ -10,6 +10,8 @@
 //! of the machine's processors, whoever causes it.
 //!
 //! Pauses have a maximum, so that background work makes progress under any load.
+//!
+//! Shards are rebuilt and moved in lanes of their own, without pauses. A chunk with no shard to spare waits for nothing.
 
 use parking_lot::Mutex;
 use std::pin::pin;
@@ -40,6 +42,8 @@ const MAX_CONCURRENT: u32 = 1 << 10;
 /// A server has a lane for this many of its cores, and at least one.
 const CORES_PER_LANE: usize = 4;
 const MAX_LANES: u32 = 16;
+/// Longer pieces rebuild faster, and delay small reads more.
+const REBUILT_BLOCKS: u32 = 2;
 
 /// Throttles the background work of one storage server.
 #[derive(Debug)]
@@ -53,15 +57,16 @@ pub(crate) struct BackgroundThrottle {
     /// The number of requests when it was last read, and since when it has been the same.
     last_foreground: Mutex<(u64, Instant)>,
     permits: Semaphore,
+    rebuilding: Semaphore,
     /// When the next piece should start.
     next_start: Mutex<Instant>,
 }
 
-/// What background work may ask of one class of disks while there are client requests.
-struct DiskShare {
-    /// Blocks of a shard in one piece.
-    blocks: u32,
-    rebuilding_lanes: u32,
+/// Whether the chunk of a shard that is rebuilt survives a further loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Redundancy {
+    Spare,
+    Exhausted,
 }
 
 impl Default for BackgroundThrottle {
@@ -72,9 +77,12 @@ impl Default for BackgroundThrottle {
 
 impl BackgroundThrottle {
     fn for_cores(cores: usize) -> Self {
-        let lanes = u32::try_from(cores / CORES_PER_LANE).unwrap_or(MAX_LANES);
+        let lanes = u32::try_from(cores / CORES_PER_LANE)
+            .unwrap_or(MAX_LANES)
+            .clamp(1, MAX_LANES);
         Self {
-            lanes: lanes.clamp(1, MAX_LANES),
+            lanes,
+            rebuilding: Semaphore::new(lanes as usize),
             pause_factor: AtomicU32::new(1),
             foreground_requests: AtomicU64::new(0),
             last_foreground: Mutex::new((0, Instant::now())),
@@ -92,47 +100,45 @@ impl BackgroundThrottle {
         self.pause_factor.store(1 << steps, Ordering::Relaxed);
     }
 
-    /// How many blocks of a shard one piece covers. It reads as many of each other shard that it needs.
+    /// How many blocks of a shard one piece covers.
     pub(crate) fn blocks_per_piece(&self, class: DiskClass) -> u32 {
-        match self.is_foreground_active() {
-            true => self.share_of(class).blocks,
-            false => u32::MAX,
+        match class {
+            _ if !self.is_foreground_active() => u32::MAX,
+            // A seek takes as long as reading a megabyte.
+            DiskClass::Spinning => 16,
+            _ => 1,
         }
     }
 
-    fn share_of(&self, class: DiskClass) -> DiskShare {
-        match class {
-            // A seek takes as long as reading a megabyte, and all lanes would read from the same few disks.
-            DiskClass::Spinning => DiskShare {
-                blocks: 16,
-                rebuilding_lanes: 1,
-            },
-            _ => DiskShare {
-                blocks: 1,
-                rebuilding_lanes: self.lanes,
-            },
+    /// The same for a rebuild. It reads as many of each other shard that it needs.
+    pub(crate) fn blocks_per_rebuild_piece(&self, class: DiskClass, redundancy: Redundancy) -> u32 {
+        match redundancy {
+            Redundancy::Spare => self.blocks_per_piece(class).max(REBUILT_BLOCKS),
+            Redundancy::Exhausted => u32::MAX,
         }
+    }
+
+    /// Runs a piece that reads other disks, to rebuild or to move a shard.
+    pub(crate) async fn run_rebuild_piece<T>(
+        &self,
+        redundancy: Redundancy,
+        work: impl Future<Output = T>,
+    ) -> T {
+        let mut work = pin!(work);
+        if redundancy == Redundancy::Spare && self.is_foreground_active() {
+            let _lane = self.rebuilding.acquire().await;
+            if let Ok(done) = timeout(PIECE_TIMEOUT, &mut work).await {
+                return done;
+            }
+        }
+        work.await
     }
 
     /// Runs a piece of background work when it may run. While there are client requests, no other piece runs in its
     /// lane, and a pause follows. Pieces must not be nested.
     pub(crate) async fn run_piece<T>(&self, work: impl Future<Output = T>) -> T {
-        self.run_as_one_of(self.lanes, work).await
-    }
-
-    /// The same for a piece that reads other disks to rebuild a shard.
-    pub(crate) async fn run_rebuild_piece<T>(
-        &self,
-        class: DiskClass,
-        work: impl Future<Output = T>,
-    ) -> T {
-        let at_once = self.share_of(class).rebuilding_lanes;
-        self.run_as_one_of(at_once, work).await
-    }
-
-    async fn run_as_one_of<T>(&self, at_once: u32, work: impl Future<Output = T>) -> T {
         let count = match self.is_foreground_active() {
-            true => MAX_CONCURRENT / at_once,
+            true => MAX_CONCURRENT / self.lanes,
             false => 1,
         };
         let permit = self
@@ -147,7 +153,7 @@ impl BackgroundThrottle {
             return work.await;
         };
         if self.is_foreground_active() {
-            self.pause_after(began.elapsed() / at_once).await;
+            self.pause_after(began.elapsed() / self.lanes).await;
         }
         done
     }
@@ -228,28 +234,27 @@ mod tests {
         assert_eq!(throttle.blocks_per_piece(DiskClass::Spinning), u32::MAX);
     }
 
-    /// Each lane works half of the time. Rebuilding for spinning disks gains nothing from lanes.
+    /// Each lane works half of the time.
     #[tokio::test(start_paused = true)]
     async fn a_large_server_works_in_several_lanes() {
-        for (class, at_once) in [(DiskClass::Flash, 8), (DiskClass::Spinning, 1)] {
-            let throttle = BackgroundThrottle::for_cores(32);
+        let throttle = BackgroundThrottle::for_cores(32);
+        throttle.count_foreground_request();
+        let took = take(&throttle, 400, PIECE, true).await;
+        assert!(
+            took.abs_diff(400 * 2 * PIECE / 8) <= MAX_CATCH_UP,
+            "{took:?}"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_pace_of_a_rebuild_follows_the_risk() {
+        for (redundancy, at_once) in [(Redundancy::Spare, 8), (Redundancy::Exhausted, 400)] {
+            let (throttle, began) = (BackgroundThrottle::for_cores(32), Instant::now());
+            throttle.note_processor_load(100);
             throttle.count_foreground_request();
-            let (began, running) = (Instant::now(), AtomicU64::new(0));
-            let piece = async || {
-                let beside = running.fetch_add(1, Ordering::Relaxed);
-                tokio::time::sleep(PIECE).await;
-                running.fetch_sub(1, Ordering::Relaxed);
-                throttle.count_foreground_request();
-                beside + 1
-            };
-            let pieces = (0..400).map(|_| throttle.run_rebuild_piece(class, piece()));
-            let most = join_all(pieces).await.into_iter().max();
-            assert_eq!(most, Some(u64::from(at_once)));
-            let (took, expected) = (began.elapsed(), 400 * 2 * PIECE / at_once);
-            assert!(
-                took.abs_diff(expected) <= MAX_CATCH_UP,
-                "{class:?}: {took:?}"
-            );
+            let piece = async || tokio::time::sleep(PIECE).await;
+            join_all((0..400).map(|_| throttle.run_rebuild_piece(redundancy, piece()))).await;
+            assert_eq!(began.elapsed(), 400 * PIECE / at_once);
         }
     }
 

@@ -20,11 +20,15 @@ use messages::metadata::MetadataError;
 use messages::shard_store::PutShard;
 use messages::upkeep::{CompletedRepair, MAX_TASKS, RepairTask, RunSlot};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 use types::placement::GroupTable;
 use types::{ByteCount, ChunkId, DiskId, ShardKey};
 
 /// Runs whose repair is reported in one call.
 const RUNS_PER_REPORT: usize = 32;
+/// A long repair looks again for urgent tasks after this time.
+const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(300);
 
 /// Result for one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,45 +96,86 @@ impl UpkeepWorker {
 
     /// Works through the repair tasks of a disk. Returns whether some have to wait.
     async fn run_repair_tasks(&self, disk: DiskId, table: &GroupTable, turn: &Turn) -> bool {
-        let mut after: Option<RunSlot> = None;
-        let mut waits = false;
+        let waits = self.repair_by_urgency(disk, table, turn).await;
+        waits
+            .inspect_err(|error| turn.fail(format!("{disk}: {error}")))
+            .unwrap_or(true)
+            && !self.pacer.is_paused()
+    }
+
+    /// Tasks come in pages by group, so the urgent ones take a pass of their own.
+    async fn repair_by_urgency(
+        &self,
+        disk: DiskId,
+        table: &GroupTable,
+        turn: &Turn,
+    ) -> Result<bool, MetadataError> {
+        let (mut others_after, mut waits) = (None, false);
+        let mut newer: Option<Arc<GroupTable>> = None;
         loop {
-            let tasks = match none_if_removed(self.upkeep.repairs(disk, after).await) {
-                Ok(tasks) => tasks,
-                Err(error) => {
-                    turn.fail(format!("{disk}: {error}"));
-                    return true;
-                }
-            };
-            let Some(last) = tasks.last() else {
-                return waits;
-            };
-            after = Some(last.at);
-            turn.report(format!(
-                "shards rebuilt since the server started: {}",
-                self.totals().shards
-            ));
-            for some in tasks.chunks(RUNS_PER_REPORT) {
-                let repairs = some.iter().copied().map(async |task| {
-                    let RepairTask { at, epoch, .. } = task;
-                    let is_whole = self.repair_run(disk, task, table).await;
-                    is_whole.then_some(CompletedRepair { at, epoch })
-                });
-                let repairs = futures::stream::iter(Vec::from_iter(repairs));
-                let done: Vec<_> = repairs.buffered(CONCURRENT_SHARDS).collect().await;
-                let done: Vec<CompletedRepair> = done.into_iter().flatten().collect();
-                waits |= done.len() < some.len();
-                if !done.is_empty()
-                    && let Err(error) = self.upkeep.repaired(disk, done).await
-                {
-                    turn.fail(format!("{disk}: {error}"));
-                    waits = true;
-                }
-                if self.pacer.is_paused() {
-                    return false;
-                }
+            let table = newer.as_deref().unwrap_or(table);
+            let (mut after, mut has_others) = (None, false);
+            while let Some(mut tasks) = self.next_tasks(disk, &mut after).await? {
+                has_others |= tasks.iter().any(|task| !task.is_urgent);
+                tasks.retain(|task| task.is_urgent);
+                waits |= self.repair_runs(disk, &tasks, table, turn).await;
+            }
+            if !has_others {
+                return Ok(waits);
+            }
+            let began = Instant::now();
+            while began.elapsed() < LOOK_AGAIN_AFTER {
+                let Some(tasks) = self.next_tasks(disk, &mut others_after).await? else {
+                    return Ok(waits);
+                };
+                waits |= self.repair_runs(disk, &tasks, table, turn).await;
+            }
+            newer = Some(self.refresh_table().await);
+        }
+    }
+
+    /// `None` after the last page, and while repairs are paused.
+    async fn next_tasks(
+        &self,
+        disk: DiskId,
+        after: &mut Option<RunSlot>,
+    ) -> Result<Option<Vec<RepairTask>>, MetadataError> {
+        let tasks = none_if_removed(self.upkeep.repairs(disk, *after).await)?;
+        *after = tasks.last().map(|task| task.at);
+        Ok((after.is_some() && !self.pacer.is_paused()).then_some(tasks))
+    }
+
+    /// Returns whether some have to wait.
+    async fn repair_runs(
+        &self,
+        disk: DiskId,
+        tasks: &[RepairTask],
+        table: &GroupTable,
+        turn: &Turn,
+    ) -> bool {
+        let mut waits = false;
+        turn.report(format!(
+            "shards rebuilt since the server started: {}",
+            self.totals().shards
+        ));
+        for some in tasks.chunks(RUNS_PER_REPORT) {
+            let repairs = some.iter().copied().map(async |task| {
+                let RepairTask { at, epoch, .. } = task;
+                let is_whole = self.repair_run(disk, task, table).await;
+                is_whole.then_some(CompletedRepair { at, epoch })
+            });
+            let repairs = futures::stream::iter(Vec::from_iter(repairs));
+            let done: Vec<_> = repairs.buffered(CONCURRENT_SHARDS).collect().await;
+            let done: Vec<CompletedRepair> = done.into_iter().flatten().collect();
+            waits |= done.len() < some.len();
+            if !done.is_empty()
+                && let Err(error) = self.upkeep.repaired(disk, done).await
+            {
+                turn.fail(format!("{disk}: {error}"));
+                waits = true;
             }
         }
+        waits
     }
 
     /// Makes sure that a disk has every shard of the run's slot. Returns whether all are intact now.
@@ -229,9 +274,7 @@ impl UpkeepWorker {
             true => Allowance::Reserve,
             false => Allowance::Free,
         };
-        let stored = throttle
-            .run_piece(node.put_shard(put, None, allowance))
-            .await;
+        let stored = node.put_shard(put, None, allowance).await;
         stored.map(|()| length).map_err(|error| error.to_string())
     }
 }

@@ -8,7 +8,7 @@ use super::decode::{DecodeOutcome, LostShard, RebuildError, ShardDecoder, Source
 use super::peers::{Peers, Presence};
 use super::vote::{elect_description, is_well_formed};
 use crate::disks::open_disk::disk_metrics::disk_label;
-use crate::disks::open_disk::throttle::BackgroundThrottle;
+use crate::disks::open_disk::throttle::{BackgroundThrottle, Redundancy};
 use bytes::Bytes;
 use erasure::ErasureCoder;
 use futures::StreamExt;
@@ -188,9 +188,14 @@ impl ShardRebuilder {
         let mut payload = Vec::with_capacity(lost.description.payload_length(wanted).as_usize());
         let (class, mut first) = (lost.group.profile.class(), 0);
         while first < rows {
-            let count = throttle.blocks_per_piece(class).min(rows - first);
+            let count = throttle
+                .blocks_per_rebuild_piece(class, Redundancy::Spare)
+                .min(rows - first);
             let read = throttle
-                .run_rebuild_piece(class, self.read_blocks(lost, wanted, first, count))
+                .run_rebuild_piece(
+                    Redundancy::Spare,
+                    self.read_blocks(lost, wanted, first, count),
+                )
                 .await;
             let blocks = read.inspect_err(|why| {
                 if *why == SourceError::Unavailable {
@@ -235,7 +240,11 @@ impl ShardRebuilder {
                     needed,
                 });
             }
-            let unusable = match self.decode_from(lost, &from, throttle).await {
+            let redundancy = match empty.len() + sources.len() > needed {
+                true => Redundancy::Spare,
+                false => Redundancy::Exhausted,
+            };
+            let unusable = match self.decode_from(lost, &from, redundancy, throttle).await {
                 DecodeOutcome::Verified(payload) => return Ok(payload),
                 // All sources match the majority's description, but the result does not. So the description
                 // contradicts itself.
@@ -292,6 +301,7 @@ impl ShardRebuilder {
         &self,
         lost: &LostShard<'_>,
         from: &[u8],
+        redundancy: Redundancy,
         throttle: &BackgroundThrottle,
     ) -> DecodeOutcome {
         let coder = self.coder(lost.group.profile);
@@ -299,7 +309,9 @@ impl ShardRebuilder {
         let rows = decoder.rows();
         let (class, mut first) = (lost.group.profile.class(), 0);
         while first < rows {
-            let count = throttle.blocks_per_piece(class).min(rows - first);
+            let count = throttle
+                .blocks_per_rebuild_piece(class, redundancy)
+                .min(rows - first);
             let piece = async {
                 let read = from
                     .iter()
@@ -317,7 +329,7 @@ impl ShardRebuilder {
                 }
                 Ok(())
             };
-            if let Err(unusable) = throttle.run_rebuild_piece(class, piece).await {
+            if let Err(unusable) = throttle.run_rebuild_piece(redundancy, piece).await {
                 return DecodeOutcome::BadSources(unusable);
             }
             first += count;

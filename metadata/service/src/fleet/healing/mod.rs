@@ -54,7 +54,7 @@ const REST: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct HealingMemory {
     /// The absent disks, as of the last round.
-    away: Vec<DiskId>,
+    pub(super) away: Vec<DiskId>,
     /// Those of them that have no slots left.
     pub(super) healed: BTreeSet<DiskId>,
     /// Lost disks whose slots `disk_replacement.rs` is giving to their successors.
