@@ -223,7 +223,10 @@ impl Accounts {
         let asked = admission.clone();
         let holds = self.core.read(move |store| asked.holds(store)).await?;
         let expires = ticket.expires.min(login_end(ticket.began, &found));
-        if !holds || expires <= self.core.log.wall_now() {
+        let now = self.core.log.wall_now();
+        let is_from_the_future =
+            Duration::from_millis(ticket.began.0.saturating_sub(now.0)) > CLOCK_SKEW;
+        if !holds || expires <= now || is_from_the_future {
             return Err(ended());
         }
         let answer = match (found.client.source(), &ticket.refresh_token) {

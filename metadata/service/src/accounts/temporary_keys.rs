@@ -197,10 +197,16 @@ impl Accounts {
         key: String,
         session: SealedSession,
     ) -> Result<FoundSession, MetadataError> {
+        let now = self.core.log.wall_now();
+        // A later end was set while the clocks were ahead.
+        let latest = WallTime(
+            now.0
+                .saturating_add(1000 * (u64::from(MAX_USER_SESSION_SECONDS) + 3600)),
+        );
         // A transfer outlives the time of its session, but not its access key, user or role. So these come first.
         Ok(match self.credential_of(key, session).await? {
             None => FoundSession::Invalid,
-            Some(found) if found.expires <= self.core.log.wall_now() => FoundSession::Expired,
+            Some(found) if found.expires <= now || found.expires > latest => FoundSession::Expired,
             Some(found) => FoundSession::Active(Box::new(found)),
         })
     }
