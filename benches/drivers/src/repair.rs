@@ -6,20 +6,22 @@ use crate::{disk, sample};
 use anyhow::{Context, Result, ensure};
 use bench_report::{Report, median};
 use serde_json::Value;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use strongroom_tests::{Joined, Layout, place};
 
-const SERVERS: usize = 5;
-/// k of the cluster's profile, 4+2.
+/// With a disk each, so that every chunk loses one shard at most.
+const SERVERS: usize = 7;
 const DATA_SHARDS: f64 = 4.0;
 const LARGE: u64 = 64 << 20;
 const SMALL: u64 = 100_000;
 const SMALL_OBJECTS: u64 = 2000;
-const READERS: u64 = 2;
+const READERS: u64 = 4;
 /// The GETs of one measurement, and how many measurements make a figure.
-const GETS: u64 = 3000;
+const GETS: u64 = 300;
 const SAMPLES: usize = 7;
-const POLL: Duration = Duration::from_millis(250);
+const POLL: Duration = Duration::from_millis(500);
 const LONGEST_WAIT: Duration = Duration::from_secs(1200);
 
 #[derive(clap::Args)]
@@ -27,6 +29,9 @@ pub struct Options {
     /// The size of all objects. With much less, the disks mostly wait for their next slots
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..))]
     gib: u64,
+    /// With 4+1, the rebuilt chunks have no shard to spare
+    #[arg(long, default_value = "4+2", value_parser = ["4+2", "4+1"])]
+    profile: String,
     /// Set `strongroom repair limit` to this while the readers are measured, such as 1MiB
     #[arg(long, default_value = "none")]
     limit: String,
@@ -34,7 +39,7 @@ pub struct Options {
     programs: Given,
 }
 
-/// Five storage servers of two disks with objects, which heal at once.
+/// Storage servers with objects, which heal at once.
 struct Hall<'a> {
     programs: &'a Programs,
     cluster: Joined,
@@ -43,17 +48,16 @@ struct Hall<'a> {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     let programs = options.programs.build()?;
-    let mut hall = Hall::start(&programs, options.gib)?;
+    let mut hall = Hall::start(&programs, options)?;
     hall.cluster.command(&["repair", "limit", &options.limit])?;
     let mut report = Report::default();
-    heal_beside_readers(&mut hall, &mut report)?;
+    // Less than the server has had, because the last slots keep only some disks busy.
+    let bytes = (options.gib << 30) as f64 / SERVERS as f64;
+    heal_beside_readers(&mut hall, bytes * 0.4, &mut report)?;
     hall.cluster.command(&["repair", "limit", "none"])?;
-    let (began, before) = (Instant::now(), hall.rebuilt()?);
+    let rate = hall.rate_until(bytes * 1.1)?;
+    report.value("rebuilt alone", "MB/s", rate / 1e6);
     hall.wait_for("healed")?;
-    let (seconds, bytes) = (began.elapsed().as_secs_f64(), hall.rebuilt()? - before);
-    let (megabytes, rate) = (bytes / 1e6, bytes / seconds);
-    let case = format!("rebuilt the other {megabytes:.0} MB alone");
-    report.value(&case, "MB/s", rate / 1e6);
     drop(hall);
     if disk::is_there() {
         let pair = (rate / 1e6, disk_gives()? / 1e6);
@@ -62,26 +66,23 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Loses a server, and reads until a part of it is healed.
-fn heal_beside_readers(hall: &mut Hall<'_>, report: &mut Report) -> Result<()> {
+/// Loses a server, and reads until so many of its bytes are rebuilt.
+fn heal_beside_readers(hall: &mut Hall<'_>, bytes: f64, report: &mut Report) -> Result<()> {
     let whole = hall.p99()?;
     hall.cluster.command(&["repair", "pause"])?;
     hall.cluster.storage.remove(0).kill()?;
     hall.wait_for("paused")?;
     let degraded = hall.p99()?;
-    hall.cluster.command(&["repair", "resume"])?;
-    let resumed = Instant::now();
-    while hall.rebuilt()? == 0.0 {
-        ensure!(resumed.elapsed() < LONGEST_WAIT, "nothing is rebuilt");
-        hall.read()?;
-    }
-    let (began, before) = (Instant::now(), hall.rebuilt()?);
-    let beside = hall.p99()?;
-    let rate = (hall.rebuilt()? - before) / began.elapsed().as_secs_f64();
-    ensure!(
-        hall.are_away("healing")?,
-        "healing ended before the readers did; choose more with --gib"
-    );
+    let (load, gateway, is_done) = (&hall.programs.load, &hall.gateway, AtomicBool::new(false));
+    let (rate, beside) = std::thread::scope(|scope| {
+        let reads = || std::iter::from_fn(|| (!is_done.load(Relaxed)).then(|| read(load, gateway)));
+        let readers = scope.spawn(move || reads().collect::<Result<Vec<_>>>());
+        let resumed = hall.cluster.command(&["repair", "resume"]);
+        let rate = resumed.and_then(|_| hall.rate_until(bytes));
+        is_done.store(true, Relaxed);
+        (rate, readers.join().expect("the readers do not panic"))
+    });
+    let (rate, beside) = (rate?, beside?);
     let case = format!("rebuilt beside {READERS} readers");
     report.value(&case, "MB/s", rate / 1e6);
     let usual = median(whole.iter().copied());
@@ -111,7 +112,7 @@ fn disk_gives() -> Result<f64> {
 }
 
 impl<'a> Hall<'a> {
-    fn start(programs: &'a Programs, gib: u64) -> Result<Self> {
+    fn start(programs: &'a Programs, options: &Options) -> Result<Self> {
         let layout = Layout {
             storage: SERVERS,
             gateway_keys: vec![
@@ -121,9 +122,11 @@ impl<'a> Hall<'a> {
             ..Layout::default()
         };
         let cluster = Joined::start_laid_out(programs.strongroom.clone(), "bench-repair", layout)?;
+        cluster.command(&["settings", "set", "profile", &options.profile])?;
+        cluster.command(&["group", "create"])?;
         let gateway = Server::gateway(&cluster, cluster.credentials()?)?;
         gateway.prepare(&programs.load)?;
-        for (length, objects) in [(LARGE, (gib << 30) / LARGE), (SMALL, SMALL_OBJECTS)] {
+        for (length, objects) in [(LARGE, (options.gib << 30) / LARGE), (SMALL, SMALL_OBJECTS)] {
             let work = sample::put(length, objects);
             sample::take(&programs.load, &gateway, "http", 4, &work)?;
         }
@@ -156,13 +159,35 @@ impl<'a> Hall<'a> {
         self.cluster.storage_metric("strongroom_repair_bytes_total")
     }
 
-    /// The p99 of one measurement, in milliseconds.
-    fn read(&self) -> Result<f64> {
-        let work = sample::get(SMALL, SMALL_OBJECTS, GETS);
-        Ok(sample::take(&self.programs.load, &self.gateway, "http", READERS, &work)?.p99)
+    /// In bytes a second, until so many are rebuilt in all.
+    fn rate_until(&self, bytes: f64) -> Result<f64> {
+        let asked = Instant::now();
+        let reach = |least: f64| loop {
+            let rebuilt = self.rebuilt()?;
+            if rebuilt >= least {
+                return Ok((Instant::now(), rebuilt));
+            }
+            ensure!(asked.elapsed() < LONGEST_WAIT, "the rebuild does not go on");
+            std::thread::sleep(POLL);
+        };
+        let (began, before) = reach(1.0)?;
+        ensure!(
+            before < bytes,
+            "too little was left to measure; choose more with --gib"
+        );
+        let (ended, after) = reach(bytes)?;
+        Ok((after - before) / (ended - began).as_secs_f64())
     }
 
     fn p99(&self) -> Result<Vec<f64>> {
-        (0..SAMPLES).map(|_| self.read()).collect()
+        (0..SAMPLES)
+            .map(|_| read(&self.programs.load, &self.gateway))
+            .collect()
     }
+}
+
+/// The p99 of one measurement, in milliseconds.
+fn read(load: &Path, gateway: &Server) -> Result<f64> {
+    let work = sample::get(SMALL, SMALL_OBJECTS, GETS);
+    Ok(sample::take(load, gateway, "http", READERS, &work)?.p99)
 }

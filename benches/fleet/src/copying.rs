@@ -5,7 +5,7 @@
 
 use crate::hardware::{Hardware, SimulatedDisk, position};
 use crate::sharing::{Uses, fair_rates};
-use crate::size::{DISK_BYTES, DISK_SHARE, LINK_SHARE};
+use crate::size::{DISK_BYTES, DISK_SHARE, LINK_SHARE, SERVER_PACE};
 use types::{DiskId, Epoch, GroupId, Slot};
 
 /// A slot that a disk is writing.
@@ -34,6 +34,7 @@ impl Hardware {
         while passed < end && !transfers.is_empty() {
             let mut capacities = vec![DISK_SHARE; self.disks.len()];
             capacities.resize(self.disks.len() + 2 * self.servers.len(), LINK_SHARE);
+            capacities.extend(self.servers.iter().map(|_| SERVER_PACE));
             let uses: Vec<&Uses> = transfers.iter().map(|it| &it.uses).collect();
             let rates = fair_rates(capacities, &uses);
             let needs = transfers.iter().zip(&rates);
@@ -90,7 +91,8 @@ impl Hardware {
             None => sources.truncate(group.profile.data_shards()),
         }
         let outgoing = |server: usize| self.disks.len() + 2 * server;
-        let mut uses = vec![(position(to.id), 1.0)];
+        let lanes = outgoing(self.servers.len()) + to.server;
+        let mut uses = vec![(position(to.id), 1.0), (lanes, sources.len() as f64)];
         for (_, source) in sources {
             uses.push((position(source), 1.0));
             let from = self.disk(source).server;

@@ -232,7 +232,10 @@ mod tests {
             cluster: ClusterId::new([7; 16]),
             incarnation: 1,
         };
+        let unfinished = folder.path().join("scheduled-unfinished");
+        fs::create_dir(&unfinished).unwrap();
         remove_oldest(folder.path(), history, 2).unwrap();
+        assert!(unfinished.exists());
         for (name, .., stays) in backups {
             assert_eq!(folder.path().join(name).exists(), stays, "{name}");
         }
