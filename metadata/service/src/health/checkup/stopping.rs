@@ -234,6 +234,9 @@ fn count(group: &Group, disks: &BTreeSet<DiskId>) -> usize {
 }
 
 #[cfg(test)]
+mod growth;
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use messages::checkup::{GatewayCheck, ReplicaCheck};
