@@ -11,7 +11,7 @@ use std::process::Command;
 const SYSTEM: &str = "system";
 
 /// The slow scenarios of single crates. The part `crates` runs them, and the gate runs all other tests.
-const SLOW: [(&str, &[&str]); 6] = [
+const SLOW: [(&str, &[&str]); 7] = [
     ("benches/fleet", &["a_small_fleet", "the_rig_reports"]),
     ("client", &["links::"]),
     ("gateway", &["large_machine::"]),
@@ -22,6 +22,10 @@ const SLOW: [(&str, &[&str]); 6] = [
     (
         "storage-node",
         &["orphans::", "full::", "scrub::the_bookmark"],
+    ),
+    (
+        "tests/model",
+        &["in_the_largest_scene", "when_a_slot_moves_back"],
     ),
     (
         "tests/sim",
