@@ -62,7 +62,7 @@ def keys_of(profile: str) -> Keys:
 
 class S3:
     def __init__(self, url: str, ca: str, keys: Keys, service: str = "s3"):
-        self.url, self.key_id = url, keys.id
+        self.url, self.keys, self.key_id = url, keys, keys.id
         self.signer = S3SigV4Auth(Credentials(*keys), "s3", "us-east-1")
         self.pool = urllib3.PoolManager(ca_certs=ca, retries=False, timeout=40)
         signing = {"signature_version": UNSIGNED} if keys == NOBODY else {}

@@ -1,10 +1,9 @@
-"""One site: three machines that `strongroom deploy` has set up, and what people do there.
+"""One site: the machines that `strongroom deploy` has set up, and what people do there.
 
 A machine is a loopback address and a folder. Each disk, and each folder of a metadata server, is a
 file system of its own, so that it can be full or away.
 """
 
-import functools
 import json
 import os
 import re
@@ -12,6 +11,7 @@ import shlex
 import shutil
 import subprocess
 import time
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,7 +22,6 @@ from .s3 import NOBODY, S3, keys_of
 
 SERVICE = Path(__file__).with_name("service.sh")
 MACHINES = ("node1", "node2", "node3")
-DISKS = tuple(f"{machine}/disk{n}" for machine in MACHINES for n in (1, 2))
 # The steward has a key at each level. The reader has one at level 0.
 PEOPLE = {"steward0": ("steward", 0), "steward1": ("steward", 1), "reader": ("reader", 0)}
 VOLUME_MIB = 1024
@@ -100,7 +99,11 @@ class Site:
         self.folder = Path(name).absolute()
         # Three metadata servers cost much processor time, so a step adds the other two.
         self.metadata = MACHINES[:1]
-        self.url = f"https://{self.address('node1')}:9443"
+        self.machines: tuple[str, ...] = MACHINES
+        # A letter for each machine. Those without one stand in no named rack.
+        self.racks = ""
+        # The second byte of each machine's address.
+        self.subnets = Counter[str]()
         self.ca = f"{name}/operator/ca.pem"
         # It has the ARN of the role that people sign in to.
         self.role_file = Path(f"{name}-role.txt")
@@ -111,13 +114,21 @@ class Site:
     @property
     def servers(self) -> list[str]:
         metadata = [f"{machine}/metadata" for machine in self.metadata]
-        return [*metadata, *(f"{machine}/storage" for machine in MACHINES), "node1/gateway"]
+        return [*metadata, *(f"{machine}/storage" for machine in self.machines), "node1/gateway"]
+
+    @property
+    def disks(self) -> list[str]:
+        return [f"{machine}/disk{n}" for machine in self.machines for n in (1, 2)]
+
+    @property
+    def url(self) -> str:
+        return f"https://{self.address('node1')}:9443"
 
     def address(self, machine: str) -> str:
-        return f"127.0.{'ab'.index(self.name) + 1}.{machine[-1]}"
+        return f"127.{self.subnets[machine]}.{'ab'.index(self.name) + 1}.{machine[-1]}"
 
     def mount_volumes(self) -> None:
-        for volume in (*DISKS, *(f"{machine}/metadata" for machine in MACHINES)):
+        for volume in (*self.disks, *(f"{machine}/metadata" for machine in MACHINES)):
             mount(self.folder / volume, VOLUME_MIB)
 
     def describe(self) -> None:
@@ -127,12 +138,13 @@ class Site:
         lines += [f'data = "{self.folder}/{{server}}/{{role}}"']
         for verb in ("start", "restart", "stop"):
             lines += [f'{verb} = "sh {SERVICE} {verb} {self.folder}/{{server}} {{role}}"']
-        for machine in MACHINES:
+        for at, machine in enumerate(self.machines):
             roles = [it.split("/")[1] for it in self.servers if it.startswith(machine)]
-            disks = [str(self.folder / disk) for disk in DISKS if disk.startswith(machine)]
+            disks = [str(self.folder / disk) for disk in self.disks if disk.startswith(machine)]
             lines += [f"[servers.{machine}]", f"roles = {json.dumps(roles)}"]
             lines += [f'{key} = "{self.address(machine)}"' for key in ("host", "listen")]
             lines += [f"disks = {json.dumps(disks)}"]
+            lines += [f'rack = "{rack}"' for rack in self.racks[at : at + 1]]
         (self.folder / "cluster.toml").write_text("\n".join(lines) + "\n")
 
     def service(self, verb: str, *servers: str) -> None:
@@ -209,17 +221,22 @@ class Site:
         certificate = f"--role operator --node {number} --out {self.name}/operator/second.pem"
         (self.folder / "operator/second.pem").unlink(missing_ok=True)
         answer = self.run(f"certificate {certificate} --data {self.name}/node1/metadata")
+        self.copy_profile()
+        return answer
+
+    def copy_profile(self) -> None:
         profile = (self.folder / "operator/profile.toml").read_text()
         second = profile.replace("operator.pem", "second.pem")
         (self.folder / "operator/second.toml").write_text(second)
-        return answer
 
     def s3(self, person: str) -> S3:
         if person not in self.clients:
             self.clients[person] = S3(self.url, self.ca, keys_of(f"{self.name}-{person}"))
+        if self.clients[person].url != self.url:
+            self.clients[person] = S3(self.url, self.ca, self.clients[person].keys)
         return self.clients[person]
 
-    @functools.cached_property
+    @property
     def sts(self) -> S3:
         return S3(self.url, self.ca, NOBODY, "sts")
 

@@ -15,6 +15,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     failover,
     faults,
     half_broken,
+    layouts,
     media,
     mirrors,
     mounting,
@@ -22,6 +23,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     replication,
     slips,
     upkeep,
+    volumes,
 )
 from .table import STEPS, Refused
 
@@ -65,6 +67,7 @@ KINDS = {
     "directories": Kind(0, ("access", "labels", "backups"), every=7),
     "mounts": Kind(0, ("datasets", "access", "labels", "shards", "erasure"), every=12),
     "clocks": Kind(0, ("locks", "versions", "backups", "servers"), every=13),
+    "layouts": Kind(0, ("servers", "restarts"), every=17),
 }
 # These are taken at the end of a life, in this order, for as long as one can be.
 ENDING = (
@@ -74,6 +77,7 @@ ENDING = (
     upkeep.await_recoding,
     upkeep.finish_drain,
     mounting.unmount,
+    layouts.come_to_rest,
 )
 
 

@@ -7,14 +7,13 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from ..findings import Promise
 from ..life import Life
 from ..model import Bucket, Name
 from ..site import Site, shell
 from .backups import is_at_rest
 from .faults import deploy, must_tolerate
 from .objects import clear, versions
-from .table import step
+from .table import each, step
 
 SHIM = Path(__file__).parents[2] / "src/clock.c"
 
@@ -56,20 +55,24 @@ def retain_under_wrong_clocks(life: Life, bucket: Bucket, key: str, index: int) 
     life.s3(bucket, "delete_object", **version)
 
 
-@step("clocks", 1, resting)
-def change_address(life: Life, name: str) -> None:
-    """The file gives a machine another address. That is refused, and costs no server."""
+def movable(life: Life) -> Iterator[tuple[str, str]]:
+    """A mount keeps the address of its gateway."""
+    for name in resting(life):
+        yield from each([name], ["node3"] if name in life.mounts else ["node1", "node3", "all"])
+
+
+@step("clocks", 2, movable)
+def change_address(life: Life, name: str, which: str) -> None:
+    """Machines come up in another subnet, where their servers cannot listen yet."""
     site = life.sites[name]
     life.await_good(name)
-    file, old = site.folder / "cluster.toml", site.address("node3")
-    file.write_text(file.read_text().replace(f'"{old}"', f'"{old}3"'))
-    site.service("stop", "node3/storage")
-    answer = site.run(f"deploy apply {name}/cluster.toml --minutes 1")
-    if answer.ok or answer.out:
-        life.end(Promise.KEPT, "a new address costs no server", answer.text[-500:], name)
+    moved = site.machines if which == "all" else (which,)
+    site.service("kill", *(it for it in site.servers if it.startswith(moved)))
+    site.subnets.update(moved)
     site.describe()
-    site.service("start", "node3/storage")
-    life.halls[name].is_recovering = True
+    deploy(life, name)
+    site.copy_profile()
+    life.await_good(name)
     must_tolerate(life, name)
 
 

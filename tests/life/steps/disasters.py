@@ -9,7 +9,7 @@ from ..contents import SIZES
 from ..findings import Promise
 from ..ground import PROBES
 from ..life import Life
-from ..site import DISKS, MACHINES, PATIENCE, Site, leave_free, restore_size, shell, until
+from ..site import MACHINES, PATIENCE, Site, leave_free, restore_size, shell, until
 from .backups import is_at_rest, keys_and, recovery_key, rehearse, reopen, restorable
 from .directories import check_listing, listed_rules
 from .faults import empty
@@ -103,13 +103,13 @@ def delete_while_full(life: Life, name: str) -> None:
     def dead_blobs() -> int | None:
         return (site.status().get("health") or {}).get("waiting")
 
-    for disk in DISKS:
+    for disk in site.disks:
         leave_free(site.folder / disk, 4096)
     client.call("delete_object", PATIENCE, **at)
     until(dead_blobs, 10)
     if not until(lambda: dead_blobs() == 0):
         life.report(Promise.ENDS, "a full site can delete", site.ask("status").text)
-    for disk in DISKS:
+    for disk in site.disks:
         restore_size(site.folder / disk)
     until(lambda: life.probe(name, 0).ok)
     life.halls[name].is_recovering = True

@@ -16,7 +16,7 @@ from pathlib import Path
 from ..findings import Promise
 from ..life import Life
 from ..model import Trouble
-from ..site import DISKS, PATIENCE, Answer, leave_free, mount, restore_size, shell, until
+from ..site import PATIENCE, Answer, leave_free, mount, restore_size, shell, until
 from .access import ending_sessions
 from .table import each, step
 
@@ -42,7 +42,9 @@ def all_servers(life: Life) -> Iterator[tuple[str, str]]:
 
 def disks(life: Life) -> Iterator[tuple[str, str]]:
     for name in may_break(life, "storage"):
-        yield from each([name], [it for it in DISKS if it != life.halls[name].drained])
+        yield from each(
+            [name], [it for it in life.sites[name].disks if it != life.halls[name].drained]
+        )
 
 
 def break_(life: Life, name: str, what: str, sort: str, mend: Callable, effect: str = "") -> None:
@@ -159,7 +161,7 @@ def reinstallable(life: Life) -> Iterator[tuple[str, str]]:
 def lose_storage_server(life: Life, name: str, server: str) -> None:
     """Its machine loses the system disk. A new server there adopts the data disks."""
     site, hall, machine = life.sites[name], life.halls[name], server.split("/")[0]
-    address, folders = site.address(machine), [it for it in DISKS if it.startswith(machine)]
+    address, folders = site.address(machine), [it for it in site.disks if it.startswith(machine)]
 
     def run(line: str) -> Answer:
         return life.must(name, site.run(line), f"`{line}`")
@@ -328,9 +330,9 @@ def fill(life: Life, name: str, volume: str) -> None:
     """Something else takes all free space."""
     site = life.sites[name]
     metadata = [it for it in site.servers if "metadata" in it]
-    folders = {"all-disks": DISKS, "all-metadata": metadata}.get(volume, [volume])
+    folders = {"all-disks": site.disks, "all-metadata": metadata}.get(volume, [volume])
     sort = "metadata" if "metadata" in volume else "storage"
-    effect = "outage" if folders == metadata else "full" if folders == DISKS else ""
+    effect = "outage" if folders == metadata else "full" if folders == site.disks else ""
 
     def free() -> None:
         for folder in folders:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from ..findings import Promise
 from ..life import Life
 from ..model import Bucket, Trouble
-from ..site import DISKS, MACHINES, PATIENCE, until
+from ..site import MACHINES, PATIENCE, until
 from .faults import break_, deploy, may_break, must_tolerate
 from .table import Refused, accepted, each, step
 
@@ -46,9 +46,13 @@ def await_recoding(life: Life, name: str) -> None:
     life.halls[name].is_recoding = False
 
 
-@step(
-    "drains", 3, lambda life: each([it for it in calm(life) if not life.halls[it].drained], DISKS)
-)
+def drainable(life: Life) -> Iterator[tuple[str, str]]:
+    for name in calm(life):
+        if not life.halls[name].drained:
+            yield from each([name], life.sites[name].disks)
+
+
+@step("drains", 3, drainable)
 def drain(life: Life, name: str, disk: str) -> None:
     site, hall = life.sites[name], life.halls[name]
     accepted(site.run(f"disk drain {site.disk_id(disk)}"))
@@ -88,7 +92,7 @@ def rebalance(life: Life, name: str, command: str) -> None:
 def healing(life: Life) -> Iterator[tuple[str, str]]:
     for name in life.working():
         troubles = life.halls[name].troubles
-        lost = [it for it in DISKS if f"{it} is lost" in troubles]
+        lost = [it for it in life.sites[name].disks if f"{it} is lost" in troubles]
         if len(troubles) == 1 and all(it.sort == "storage" for it in troubles.values()):
             yield from each([name], lost)
 
