@@ -70,6 +70,13 @@ pub struct SignIn {
     pub seconds: Option<u32>,
 }
 
+impl SignIn {
+    /// Whether its client renews the session by repeating it. Only a login names no duration.
+    pub fn is_of_job(&self) -> bool {
+        self.seconds.is_some()
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedIn {
     pub issued: IssuedSession,

@@ -7,7 +7,7 @@ from . import provider
 from .findings import Promise
 from .judge import READ_PATIENCE, BucketReader
 from .model import Bucket, Name
-from .people import DIRECTORY, GROUPS, Session
+from .people import DIRECTORY, GROUPS, RULES, Session
 from .s3 import S3, Keys, Response
 
 if TYPE_CHECKING:
@@ -45,9 +45,10 @@ def begin_session(life: "Life", name: str, person: str, client: str) -> Session:
 
 
 def present_token(life: "Life", name: str, person: str, issued: float) -> Response:
+    rule = life.halls[name].people.rule_for(person)
     request = {
         "RoleArn": life.sites[name].role_file.read_text(),
-        "RoleSessionName": "job",
+        "RoleSessionName": f"label=level_{RULES[rule]}" if rule else "job",
         "WebIdentityToken": provider.token(person, issued),
     }
     return life.sites[name].sts.call("assume_role_with_web_identity", READ_PATIENCE, **request)

@@ -145,6 +145,13 @@ impl IamError {
         self.status == StatusCode::FORBIDDEN || of_token.contains(&self.code)
     }
 
+    pub(super) fn with_advice(self, advice: &str) -> Self {
+        Self {
+            message: format!("{}. {advice}", self.message),
+            ..self
+        }
+    }
+
     pub(super) fn invalid(message: &str) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "ValidationError", message)
     }

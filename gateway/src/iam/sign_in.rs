@@ -24,6 +24,8 @@ const MAX_ASKED_SECONDS: usize = 365 * 86_400;
 /// The longest label that a request can ask for.
 const MAX_LABEL_BYTES: usize = 1024;
 
+const KEPT_LABEL: &str = "Jobs keep the label that they have had; a new one can ask for another with a RoleSessionName such as label=INTERNAL";
+
 /// What a request without a signature works with.
 pub(super) struct Visit<'v> {
     pub(super) head: RequestHead,
@@ -68,9 +70,13 @@ pub(super) async fn sign_in(
         via: typed_name(&request.proof),
         ..visit.origin.clone()
     });
+    let is_of_job = request.is_of_job();
     let signed_in = accounts.sign_in(request).await;
     let signed_in = signed_in.map_err(|error| match error {
         // This and another audience need a right proof.
+        MetadataError::NoRuleFor(_) if is_of_job => IamError::from(SignInRefusal::NoRule)
+            .with_advice(KEPT_LABEL)
+            .into(),
         MetadataError::NoRuleFor(_) => SignInError::Refused(SignInRefusal::NoRule),
         MetadataError::SignInRefused(refusal) => {
             if refusal != SignInRefusal::WrongAudience {
@@ -140,7 +146,7 @@ pub(super) async fn with_ldap_identity(visit: &Visit<'_>, form: &mut Form) -> Ia
     let seconds = MIN_SESSION_SECONDS as usize..=MAX_ASKED_SECONDS;
     let seconds = form.count("DurationSeconds", seconds)?;
     let request = SignIn {
-        seconds: seconds.and_then(|seconds| u32::try_from(seconds).ok()),
+        seconds: u32::try_from(seconds.unwrap_or(MAX_ASKED_SECONDS)).ok(),
         policy: session_policy(form)?,
         ..chosen(password(&visit.head, form, directory)?, form)
     };

@@ -232,7 +232,7 @@ async fn a_label_from_a_directory_gets_into_no_access_key() {
     let (world, key) = world().await;
     let create = [("Action", "CreateAccessKey"), ("UserName", "neighbour")];
     for (group, code) in [("analysts", "AccessDenied"), ("staff", "")] {
-        let direct = Keys::in_answer(&assume_any_role(&world, &token(&key, "ann", group)).await);
+        let direct = Keys::in_answer(&assume_any_role(&world, &token(&key, group, group)).await);
         let chained = chain(&world, &direct).await;
         for keys in [direct, chained] {
             let reply = keys.call(&world, "iam", &create).await;

@@ -219,6 +219,8 @@ pub const DATED_TICKS: u32 = 10;
 pub const MOVED_SERVERS: u32 = 10;
 /// Chunks of a fallback profile are recoded, and surplus groups of such profiles are removed.
 pub const TEMPORARY_FALLBACK: u32 = 10;
+/// Jobs keep their labels, and logins outlive destructions.
+pub const LASTING_JOBS: u32 = 10;
 
 /// The level of the cluster half.
 ///

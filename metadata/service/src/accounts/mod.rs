@@ -2,6 +2,7 @@
 //! directories.
 
 mod directories;
+mod job_labels;
 mod policies;
 mod roles;
 mod sign_in;

@@ -21,7 +21,7 @@ use messages::sign_in::{
     DeviceLogin, MAX_TICKET_BYTES, Proof, Renewal, SignIn, SignInRefusal, SignedIn,
 };
 use metadata_state::queries::grants::{Admission, Grant};
-use metadata_state::tables::{MappingDigest, ROLES, RoleRow, SignOutRow};
+use metadata_state::tables::{JobLabelRow, MappingDigest, ROLES, RoleRow, SignOutRow};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use types::{Label, LabelCatalogue};
@@ -94,6 +94,7 @@ impl Accounts {
         let identity = format!("{}:{}", proven.admission.directory, proven.person.name);
         let no_rule = || MetadataError::NoRuleFor(identity.clone());
         let names = LabelCatalogue::of_checked(self.core.label_names().await?);
+        let is_of_job = request.is_of_job();
         let (role, label) = match &proven.login {
             Login::Renewed(ticket) => (Some(ticket.role.clone()), Some(ticket.label.clone())),
             Login::None | Login::New => {
@@ -104,11 +105,46 @@ impl Accounts {
         };
         let is_wanted = |rule: &MappingRule| {
             role.as_ref().is_none_or(|role| *role == rule.role)
-                && label.as_ref().is_none_or(|label| *label == rule.label)
                 && up_to.is_none_or(|own| own.dominates(&rule.label))
         };
-        let found = self.first_rule(&proven, is_wanted).await?;
-        let (rule, role_row) = found.ok_or_else(no_rule)?;
+        let mut rules = self.usable_rules(&proven, is_wanted).await?;
+        let label = match (
+            label,
+            request
+                .session
+                .as_deref()
+                .and_then(|it| it.split_once("label=")),
+        ) {
+            (Some(label), _) => label,
+            (None, Some((_, spelled))) => {
+                let all = proven
+                    .directory
+                    .client
+                    .directory()
+                    .rules
+                    .iter()
+                    .map(|rule| &rule.label);
+                let mut named = all.filter(|it| {
+                    session_name(&names.text(it)).eq_ignore_ascii_case(&session_name(spelled))
+                });
+                let first = named
+                    .next()
+                    .filter(|first| named.all(|other| other == *first));
+                first.ok_or_else(no_rule)?.clone()
+            }
+            (None, None) => {
+                let first = rules.first().ok_or_else(no_rule)?.0.label.clone();
+                match is_of_job {
+                    true => {
+                        self.job_label(JobLabelRow::key(&identity, role.as_deref(), up_to), first)
+                            .await?
+                    }
+                    false => first,
+                }
+            }
+        };
+        let at = rules.iter().position(|(rule, _)| rule.label == label);
+        let (rule, role_row) = rules.remove(at.ok_or_else(no_rule)?);
 
         let Proven {
             person, admission, ..
@@ -253,23 +289,24 @@ impl Accounts {
         })
     }
 
-    /// The first rule that fits a person, is wanted, and names a role that somebody may assume.
-    async fn first_rule(
+    /// The rules that fit a person, are wanted, and name a role that somebody may assume.
+    async fn usable_rules(
         &self,
         proven: &Proven,
         is_wanted: impl Fn(&MappingRule) -> bool,
-    ) -> Result<Option<(MappingRule, RoleRow)>, MetadataError> {
+    ) -> Result<Vec<(MappingRule, RoleRow)>, MetadataError> {
         let fitting = proven.directory.client.rules_for(&proven.person);
         let mut rules: Vec<MappingRule> = fitting.map(|(_, rule)| rule.clone()).collect();
         rules.retain(is_wanted);
         let found = self.core.read(move |store| {
+            let mut usable = Vec::new();
             for rule in rules {
                 let role = ROLES.get(store, &rule.role)?;
                 if let Some(role) = role.filter(|role| role.trust.is_some()) {
-                    return Ok(Some((rule, role)));
+                    usable.push((rule, role));
                 }
             }
-            Ok(None)
+            Ok(usable)
         });
         found.await
     }

@@ -150,6 +150,11 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         }
         ClusterCommand::LetIn { nodes } => server_removal::let_in(txn, nodes),
         ClusterCommand::SetAddress { node, address } => set_address(txn, *node, address),
+        ClusterCommand::KeepJobLabel {
+            key,
+            label,
+            lasts_ms,
+        } => directories::keep_job_label(txn, key, label, *lasts_ms),
         ClusterCommand::SetRack { node, rack } => set_rack(txn, *node, rack.as_ref()),
         ClusterCommand::MakeReader { node } => make_reader(txn, *node),
         ClusterCommand::AdoptDisk { disk, node } => server_removal::adopt_disk(txn, *disk, *node),

@@ -201,6 +201,12 @@ pub enum ClusterCommand {
     },
     /// Records where a server is now. Whoever had that address has none afterwards. Needs level 10.
     SetAddress { node: NodeId, address: String },
+    /// Records or prolongs the label of some jobs, unless they have another one. Needs level 10.
+    KeepJobLabel {
+        key: String,
+        label: types::Label,
+        lasts_ms: u64,
+    },
     /// Notes that a metadata server only answers reads, and never gets a vote. Needs level 8.
     MakeReader { node: NodeId },
     /// Assigns a disk of a removed server to another server. Needs level 7.

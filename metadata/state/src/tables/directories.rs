@@ -52,6 +52,22 @@ impl SignOutRow {
     }
 }
 
+/// The label that the jobs of a person get while they ask for none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobLabelRow {
+    pub label: Label,
+    /// In cluster time.
+    pub until_ms: u64,
+}
+
+impl JobLabelRow {
+    /// For a person of a directory who asks for this role, at a gateway with this label.
+    pub fn key(identity: &str, role: Option<&str>, gateway: Option<&Label>) -> String {
+        let digest = MappingDigest::of(&(SignOutRow::person(identity), role, gateway));
+        digest.0.map(|byte| format!("{byte:02x}")).concat()
+    }
+}
+
 /// SHA-256 of an encoded part of a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]

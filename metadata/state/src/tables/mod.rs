@@ -67,7 +67,7 @@ pub use cluster::{
 };
 pub use copies::{CopyKey, CopyRow, HashedObject};
 pub use dataset::{DatasetRow, DescriptionRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
-pub use directories::{DirectoryRow, Mapping, MappingDigest, SignOutRow};
+pub use directories::{DirectoryRow, JobLabelRow, Mapping, MappingDigest, SignOutRow};
 pub use disk_classes::{SharedBlobRow, StagedBlobRow, StagingRow};
 pub use disk_content::DiskContentRow;
 pub use erasure::{OutcomeRow, QueueEnd, QueueKey, QueueStage, QueuedRow};
@@ -231,6 +231,8 @@ pub const DIRECTORIES: Table<String, DirectoryRow> = Table::new(0x28, "directori
 pub const SIGN_OUTS: Table<(String, String), SignOutRow> = Table::new(0x29, "sign-outs");
 /// When a removed directory last had a sign-out, by its name. Earlier tokens do not count if it is added again.
 pub const LAST_SIGN_OUTS: Table<String, WallTime> = Table::new(0x2e, "last sign-outs");
+/// By [`JobLabelRow::key`].
+pub const JOB_LABELS: Table<String, JobLabelRow> = Table::new(0x2f, "job labels");
 
 /// Cluster time.
 pub const CLOCK: Table<(), ClockRow> = Table::new(0x40, "clock");

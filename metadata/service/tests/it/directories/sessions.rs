@@ -69,6 +69,30 @@ async fn rules_give_role_and_label() {
     }
 }
 
+/// A job keeps its label or is refused, whichever groups its person joins or leaves. Asking for a label changes no other job.
+#[tokio::test]
+async fn no_renewal_changes_the_label_of_a_job() {
+    let (server, campus) = service().await;
+    for (person, groups, session, expected) in [
+        ("ada", &[STAFF, ANALYSTS][..], "run", Some("level 2")),
+        ("Ada", &[STAFF], "worker", None),
+        ("ada", &[STAFF], "run,label=level_0", Some("level 0")),
+        ("ada", &[STAFF], "label=level_2", None),
+        ("ada", &[STAFF], "run", None),
+        ("bob", &[STAFF], "run", Some("level 0")),
+        ("bob", &[STAFF, ANALYSTS], "run", Some("level 0")),
+        ("bob", &[STAFF, ANALYSTS], "label=LEVEL_2", Some("level 2")),
+    ] {
+        let request = SignIn {
+            session: Some(session.to_owned()),
+            seconds: Some(900),
+            ..campus.request(person, groups)
+        };
+        let given = server.sign_in(request).await.ok().map(|it| it.label);
+        assert_eq!(given.as_deref(), expected, "{person} {session}");
+    }
+}
+
 /// A session names its person, has their claims, and lasts no longer than the directory allows. A token begins no login.
 #[tokio::test]
 async fn a_session_is_that_of_its_person() {

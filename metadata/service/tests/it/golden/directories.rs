@@ -11,8 +11,8 @@ use messages::metadata::WallTime;
 use metadata_state::queries::grants::{Admission, Grant};
 use strongroom_metadata::command::{ClusterCommand, DirectoryCommand};
 use strongroom_metadata::tables::{
-    APPROVALS, ApprovalRow, DIRECTORIES, DirectoryRow, LAST_SIGN_OUTS, Mapping, MappingDigest,
-    SIGN_OUTS, SITE_SECRETS, SignOutRow, SiteSecret,
+    APPROVALS, ApprovalRow, DIRECTORIES, DirectoryRow, JOB_LABELS, JobLabelRow, LAST_SIGN_OUTS,
+    Mapping, MappingDigest, SIGN_OUTS, SITE_SECRETS, SignOutRow, SiteSecret,
 };
 use types::codec;
 
@@ -105,6 +105,16 @@ pub(super) fn rows(g: &mut Samples) {
     };
     let person = (name(), SignOutRow::person("Ada"));
     g.check_row("sign out", &SIGN_OUTS, &person, &row);
+    let (label, key) = (
+        types::Label::default(),
+        JobLabelRow::key("corp:Ada", Some("staff"), None),
+    );
+    g.check_row(
+        "job label",
+        &JOB_LABELS,
+        &key,
+        &JobLabelRow { label, until_ms: 7 },
+    );
     g.check_row("last sign out", &LAST_SIGN_OUTS, &name(), &TIME);
     let row = ApprovalRow {
         subject: ApprovalSubject::Directory {

@@ -79,6 +79,14 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
                 address: "10.0.0.4:9100".to_owned(),
             },
         ),
+        (
+            "keep job label",
+            ClusterCommand::KeepJobLabel {
+                key: "ab".into(),
+                label: types::Label::default(),
+                lasts_ms: 7,
+            },
+        ),
         ("make reader", ClusterCommand::MakeReader { node: NODE }),
         (
             "adopt disk",

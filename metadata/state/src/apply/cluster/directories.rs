@@ -14,8 +14,8 @@ use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    DIRECTORIES, DirectoryRow, LAST_SIGN_OUTS, Mapping, SIGN_OUTS, SITE_SECRETS, SignOutRow,
-    SiteSecret, TableKey,
+    DIRECTORIES, DirectoryRow, JOB_LABELS, JobLabelRow, LAST_SIGN_OUTS, Mapping, SIGN_OUTS,
+    SITE_SECRETS, SignOutRow, SiteSecret, TableKey,
 };
 use bytes::Bytes;
 use messages::approvals::ApprovalSubject;
@@ -57,6 +57,33 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &DirectoryComman
             Ok(Reply::Done)
         }
     }
+}
+
+pub(super) fn keep_job_label(
+    txn: &mut Txn<'_>,
+    key: &String,
+    label: &types::Label,
+    lasts_ms: u64,
+) -> ApplyResult {
+    require_cluster_level(txn, feature_level::LASTING_JOBS)?;
+    let now_ms = cluster_time_ms(txn)?;
+    // Keys are digests, so these are a random sample, and expired rows stay a small share.
+    let near = JOB_LABELS
+        .entries_between(txn, &key.bytes(), &[u8::MAX])
+        .take(8);
+    for (other, row) in near.collect::<Result<Vec<_>, _>>()? {
+        if row.until_ms <= now_ms {
+            JOB_LABELS.delete(txn, &other);
+        }
+    }
+    if JOB_LABELS
+        .get(txn, key)?
+        .is_none_or(|row| row.label == *label)
+    {
+        let (label, until_ms) = (label.clone(), now_ms.saturating_add(lasts_ms));
+        JOB_LABELS.put(txn, key, &JobLabelRow { label, until_ms });
+    }
+    Ok(Reply::Done)
 }
 
 /// Removes a directory. Its sessions and logins end with its epoch.
