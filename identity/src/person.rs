@@ -41,7 +41,11 @@ impl Person {
         let mut values: BTreeMap<String, Vec<String>> = values.collect();
         values.retain(|_, values| !values.is_empty());
         let provider = provider.to_owned();
-        Claims { provider, values }
+        Claims {
+            provider,
+            values,
+            person: None,
+        }
     }
 }
 

@@ -196,7 +196,7 @@ service! {
         #[call(ReadOnly, by: Metadata | Gateway, audit: Secret, scope: then disclose_found)]
         fn session(key: String, token: AccessKeySecret) -> FoundSession;
         /// The directories that people and jobs can sign in with.
-        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]
+        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: none)]
         fn directory_offers() -> Vec<DirectoryOffer>;
         /// Asks the provider of a directory for a code that a person confirms there.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]

@@ -105,15 +105,31 @@ pub struct Claims {
     pub provider: String,
     /// By the name of the claim, such as `sub`.
     pub values: BTreeMap<String, Vec<String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub person: Option<DirectoryPerson>,
+}
+
+/// Who has signed in with a directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirectoryPerson {
+    pub directory: String,
+    /// In lower case.
+    pub name: String,
+    /// Their labels in the same role that cover the label of this session.
+    pub higher_labels: Vec<types::Label>,
 }
 
 impl Claims {
-    /// The values of a condition key `PROVIDER:CLAIM`, which is given in lower case.
+    /// The values of a condition key `PROVIDER:CLAIM` or `DIRECTORY:CLAIM`, which is given in lower case.
     pub fn of_key(&self, key: &str) -> &[String] {
-        let claim = key.rsplit_once(':');
-        let claim = claim.filter(|(provider, _)| provider.eq_ignore_ascii_case(&self.provider));
-        let values = claim.and_then(|(_, claim)| self.values.get(claim));
-        values.map_or(&[], Vec::as_slice)
+        let (source, claim) = key.rsplit_once(':').unwrap_or_default();
+        match self.person.as_ref().filter(|it| it.directory == source) {
+            _ if source.eq_ignore_ascii_case(&self.provider) => {}
+            Some(person) if claim == "sub" => return std::slice::from_ref(&person.name),
+            Some(_) => {}
+            None => return &[],
+        }
+        self.values.get(claim).map_or(&[], Vec::as_slice)
     }
 }
 

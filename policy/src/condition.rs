@@ -94,7 +94,14 @@ pub(crate) fn parse(
         for (at, (key, node)) in (1..).zip(node.object().within(place.as_str())?) {
             let within = |error: PolicyError| error.within(format!("key {at}")).within(&*place);
             let key = keys.parse(&key).map_err(within)?;
-            let texts = node.texts().map_err(within)?;
+            let mut texts = node.texts().map_err(within)?;
+            if compare.starts_with("String") && is_name_in_directory(keys.name(key)) {
+                let lower = texts
+                    .iter()
+                    .filter(|it| it.contains(char::is_uppercase))
+                    .map(|it| it.to_lowercase());
+                texts.extend(Vec::from_iter(lower));
+            }
             let operands = Operands::parse(compare, &texts, variables, keys).map_err(within)?;
             conditions.push(Condition {
                 operator,
@@ -104,6 +111,12 @@ pub(crate) fn parse(
         }
     }
     Ok(conditions)
+}
+
+/// Its value is in lower case. The name of a provider is an address, and its subjects are compared exactly.
+fn is_name_in_directory(key: &str) -> bool {
+    key.strip_suffix(":sub")
+        .is_some_and(|source| !source.contains(['.', '/', ':']))
 }
 
 /// Splits an operator's name. The rest is the comparison, without `Not`.

@@ -206,6 +206,11 @@ impl Policy {
         review::findings(self, account)
     }
 
+    /// The statements that ask for a claim that nobody has. `is_given` gets its provider and its name, in lower case.
+    pub fn review_claims(&self, is_given: impl Fn(&str, &str) -> bool) -> Vec<Finding> {
+        review::absent_claims(self, is_given)
+    }
+
     /// Whether a condition or a variable uses a key that begins with `prefix`, in any letter case. So a caller can
     /// leave out lookups that no policy needs.
     pub fn uses_condition_key(&self, prefix: &str) -> bool {

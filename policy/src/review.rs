@@ -107,6 +107,34 @@ pub(crate) fn findings(policy: &Policy, account: &str) -> Vec<Finding> {
     findings
 }
 
+pub(crate) fn absent_claims(
+    policy: &Policy,
+    is_given: impl Fn(&str, &str) -> bool,
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (statement, keys) in (1..).zip(policy.statements.iter().map(|it| &it.keys)) {
+        let is_absent = |name: &&str| {
+            catalogue::is_claim(name)
+                && name
+                    .rsplit_once(':')
+                    .is_some_and(|(from, claim)| !is_given(from, claim))
+        };
+        let absent = keys
+            .iter()
+            .map(|key| policy.shared.keys.name(*key))
+            .find(is_absent);
+        findings.extend(absent.map(|name| Finding {
+            statement,
+            kind: FindingKind::NeverApplies,
+            reason: format!(
+                "no directory or provider gives {}",
+                String::from_iter(name.escape_debug().take(MAX_SHOWN_CHARS))
+            ),
+        }));
+    }
+    findings
+}
+
 /// One statement in its policy.
 struct Review<'p> {
     policy: &'p Policy,

@@ -44,6 +44,9 @@ pub struct PolicyCheck {
     /// Whether the upgrade that gives sessions their claims is finished.
     #[serde(default)]
     pub has_claims: bool,
+    /// The directories and providers, each with whether it gives more than `sub`. Empty without a directory.
+    #[serde(skip)]
+    pub claim_sources: Vec<(String, bool)>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -118,7 +121,10 @@ impl PolicyCheck {
                 PolicyHolder::Group(group.name),
             ));
         }
-        for role in accounts.roles(None).await? {
+        let roles = accounts.roles(None).await?;
+        self.learn_claim_sources(accounts, roles.iter().map(|it| it.tenant).collect())
+            .await?;
+        for role in roles {
             let shown = format!("role {}", role.name);
             if let Some(trust) = &role.trust {
                 self.add(
@@ -151,6 +157,33 @@ impl PolicyCheck {
         Ok(())
     }
 
+    async fn learn_claim_sources(
+        &mut self,
+        accounts: &dyn AccountService,
+        tenants: BTreeSet<TenantId>,
+    ) -> Result<(), MetadataError> {
+        let offers = match accounts.directory_offers().await {
+            // An earlier build has no directories, or shows them only to gateways.
+            Err(MetadataError::NoSuchCall | MetadataError::NotApproved(_)) => Vec::new(),
+            offers => offers?,
+        };
+        for tenant in tenants.into_iter().filter(|_| !offers.is_empty()) {
+            let providers = accounts.policies(PolicyHolder::Providers(tenant)).await?;
+            self.claim_sources
+                .extend(providers.into_iter().map(|it| (it.name, true)));
+        }
+        for offer in offers {
+            self.claim_sources
+                .push((offer.name, offer.issuer.is_some()));
+            self.claim_sources.extend(
+                offer
+                    .issuer
+                    .map(|it| (it.replacen("https://", "", 1), true)),
+            );
+        }
+        Ok(())
+    }
+
     /// Forgets the statements that are reported only because their effect has changed with a finished upgrade.
     pub fn omit_changes(&mut self) {
         self.findings.retain(|found| match found.finding.kind {
@@ -166,7 +199,13 @@ impl PolicyCheck {
             Err(error) => return self.unchecked.push(format!("{shown}: {error}")),
         };
         self.checked += 1;
-        let findings = policy.review(&account_id(tenant)).into_iter();
+        let absent = policy.review_claims(|from, claim| {
+            let gives = |(name, gives_all): &(String, bool)| {
+                name.eq_ignore_ascii_case(from) && (*gives_all || claim == "sub")
+            };
+            self.claim_sources.is_empty() || self.claim_sources.iter().any(gives)
+        });
+        let findings = policy.review(&account_id(tenant)).into_iter().chain(absent);
         self.findings.extend(findings.map(|finding| PolicyFinding {
             policy: shown.clone(),
             finding,

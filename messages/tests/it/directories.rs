@@ -127,6 +127,7 @@ fn claims() -> Claims {
     Claims {
         provider: "sso.example.org".into(),
         values: [("sub".into(), vec!["ada".into()])].into(),
+        person: None,
     }
 }
 

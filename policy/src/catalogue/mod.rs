@@ -207,6 +207,10 @@ pub fn claim_names() -> impl Iterator<Item = &'static str> {
     basic.into_iter().chain(OTHER_CLAIMS.split(' '))
 }
 
+pub(crate) fn is_claim(name: &str) -> bool {
+    matches!(kind_of(name), KeyKind::Given(given) if given.name == CLAIM)
+}
+
 /// Looks up a key, which is given in lower case.
 pub(crate) fn kind_of(name: &str) -> KeyKind {
     if let Some(given) = KEYS.iter().find(|given| is_named(given.name, name)) {

@@ -30,7 +30,7 @@ pub(crate) async fn raise(call: &Call) -> S3Result<Response> {
     let label = label.ok_or_else(|| {
         let present = names.text(present);
         let message = format!(
-            "Name a label that covers the present one, {present}, and that one of your access keys covers. Operators \
+            "Name a label that covers the present one, {present}, and that one of your access keys or logins covers. Operators \
              can give the bucket any other."
         );
         invalid_argument(PARAMETER, message)

@@ -78,7 +78,7 @@ impl Permit<Whole> {
             .await
     }
 
-    /// The names of labels, and the labels of the caller's active access keys. A role has no keys.
+    /// The names of labels, and the labels of the caller's active access keys. A person of a directory has those of their rules.
     pub(crate) async fn own_labels(&self) -> S3Result<(LabelCatalogue, Vec<Label>)> {
         let accounts = self.asker.house.authenticator.accounts();
         let failed = |error| BucketError::from(error).to_s3();
@@ -89,7 +89,18 @@ impl Permit<Whole> {
                 let keys = async { accounts.keys(Some(caller.name().to_owned())).await };
                 self.asker.scope(keys).await.map_err(failed)?
             }
-            _ => Vec::new(),
+            Requester::User(caller) => {
+                let person = caller
+                    .session()
+                    .and_then(|it| it.claims.as_ref()?.person.as_ref());
+                return Ok((
+                    names,
+                    person
+                        .map(|it| it.higher_labels.clone())
+                        .unwrap_or_default(),
+                ));
+            }
+            Requester::Anonymous => Vec::new(),
         };
         let active = keys
             .into_iter()

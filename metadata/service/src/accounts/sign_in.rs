@@ -16,7 +16,7 @@ use identity::{IdentityError, Person, Source};
 use messages::accounts::AccessKeySecret;
 use messages::directories::MappingRule;
 use messages::metadata::{MetadataError, WallTime};
-use messages::roles::{AssumedRole, is_session_name};
+use messages::roles::{AssumedRole, DirectoryPerson, is_session_name};
 use messages::sign_in::{
     DeviceLogin, MAX_TICKET_BYTES, Proof, Renewal, SignIn, SignInRefusal, SignedIn,
 };
@@ -154,9 +154,15 @@ impl Accounts {
             admission: admission.clone(),
             rule: MappingDigest::of_rule(&rule),
         };
+        let mut claims = person.policy_claims(directory.provider());
+        claims.person = Some(DirectoryPerson {
+            directory: admission.directory.clone(),
+            name: admission.person.clone(),
+            higher_labels: higher_labels(&rule, rules.into_iter().map(|(rule, _)| rule)),
+        });
         let asker = Asker::of_directory(
             role_row.tenant,
-            (&identity, person.policy_claims(directory.provider())),
+            (&identity, claims),
             (grant, rule.label.clone()),
         );
         let role = AssumedRole {
@@ -341,6 +347,22 @@ impl Accounts {
         let found = self.open_directory(name).await?;
         found.ok_or(refused(SignInRefusal::NoSuchDirectory))
     }
+}
+
+/// Only the highest, and only as many as a token has room for.
+fn higher_labels(own: &MappingRule, others: impl Iterator<Item = MappingRule>) -> Vec<Label> {
+    let mut highest: Vec<Label> = Vec::new();
+    for MappingRule { role, label, .. } in others {
+        if role == own.role
+            && label.dominates(&own.label)
+            && !highest.iter().any(|it| it.dominates(&label))
+        {
+            highest.retain(|it| !label.dominates(it));
+            highest.push(label);
+        }
+    }
+    highest.truncate(8);
+    highest
 }
 
 /// When a login ends by the directory's present settings.

@@ -116,6 +116,7 @@ async fn a_session_is_that_of_its_person() {
         assert_eq!(names.map(|name| name.as_deref()), expected);
         let claims = session.claims.unwrap();
         assert_eq!(claims.of_key("campus.example.org:sub"), ["Ada"]);
+        assert_eq!(claims.of_key("campus:sub"), ["ada"]);
     }
 }
 
