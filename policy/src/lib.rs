@@ -168,6 +168,26 @@ impl Policy {
         self.decide_for(request, None, true)
     }
 
+    /// Whether a Deny, of whatever action and resource, binds the caller always or for who they are. One that depends only on
+    /// how they ask, as on TLS, does not count.
+    pub fn bars(&self, principal: Principal<'_>, context: &dyn Context) -> bool {
+        let keys = &self.shared.keys;
+        let lookup = Lookup::new(keys, context);
+        let is_personal =
+            |key: &str| key == "aws:userid" || !(key.starts_with("aws:") || key.starts_with("s3:"));
+        self.statements.iter().any(|it| {
+            let mut personal = it
+                .conditions
+                .iter()
+                .filter(|one| is_personal(keys.name(one.key)))
+                .peekable();
+            it.effect == Effect::Deny
+                && it.principals.include(principal, false)
+                && (it.conditions.is_empty() || personal.peek().is_some())
+                && personal.all(|one| one.holds(&lookup))
+        })
+    }
+
     fn decide_for(&self, request: &Request<'_>, version: Option<&str>, by_name: bool) -> Decision {
         let Shared {
             keys,

@@ -53,6 +53,16 @@ impl Action {
         let managing = [GET_BUCKET_POLICY, PUT_BUCKET_POLICY, DELETE_BUCKET_POLICY];
         managing.iter().any(|action| action.name == self.name)
     }
+
+    /// Whether it takes away a policy, or the data set version that one guards.
+    pub(crate) fn undoes_policy(self) -> bool {
+        [
+            PUT_BUCKET_POLICY.name,
+            DELETE_BUCKET_POLICY.name,
+            DELETE_BUCKET.name,
+        ]
+        .contains(&self.name)
+    }
 }
 
 /// The action for a request that may name a version: `current` or `version`.

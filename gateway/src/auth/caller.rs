@@ -243,6 +243,14 @@ impl Caller {
 }
 
 impl Requester {
+    /// As [`Caller::person`], in lower case.
+    pub(crate) fn person(&self) -> Option<String> {
+        match self {
+            Self::User(caller) => caller.person().map(str::to_lowercase),
+            Self::Anonymous => None,
+        }
+    }
+
     /// What labels and tenants allow with a bucket.
     pub(crate) fn clearance(&self, bucket: &Bucket) -> Clearance {
         match self {

@@ -13,7 +13,7 @@
 //! The first rule that applies decides. [`decide`] is a function over values; `s3::gate` fetches them.
 //!
 //! One exception to rule 2: a bucket's owner can always read, replace and delete its policy. Otherwise one wrong
-//! statement could lock everybody out for good.
+//! statement could lock everybody out for good. Among the people of a role, `s3::gate` grants that only to the policy's author.
 
 use crate::auth::action::{Action, ActionKind};
 use policy::Decision;

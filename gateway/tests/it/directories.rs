@@ -306,3 +306,44 @@ async fn failed_proofs_are_throttled() {
     let (reply, _) = admitted.expect("it is admitted again");
     assert_eq!(reply.status, 200, "{}", reply.text());
 }
+
+/// The policy spells both people in capitals, by the directory's name.
+#[tokio::test]
+async fn only_its_author_lifts_a_denial_in_a_shared_role() {
+    let (world, key) = (World::new().await, Key::new());
+    let may_create = json!({"Effect": "Allow", "Action": "s3:CreateBucket", "Resource": "*"});
+    add_role(&world, "reader", &trusts_provider(), &may_create).await;
+    approve(&world, &key).await;
+    let session = async |person| {
+        Keys::in_answer(&assume_any_role(&world, &token(&key, person, "staff")).await)
+    };
+    let (ann, bob) = (session("ann").await, session("bob").await);
+    let denial = json!({"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "arn:aws:s3:::team",
+        "Condition": {"StringEquals": {"campus:sub": ["ANN", "Bob"]}}});
+    let policy = json!({"Version": "2012-10-17", "Statement": denial}).to_string();
+    let of_policy = |method| ask(method, "/team").query("policy", "");
+    for (row, (who, request, status)) in [
+        (&bob, ask("PUT", "/team"), 200),
+        (&ann, of_policy("PUT").body(policy.clone()), 204),
+        (&ann, ask("GET", "/team"), 403),
+        (&bob, of_policy("PUT").body(policy.clone()), 403),
+        (
+            &ann,
+            of_policy("PUT").body(policy.replace("s3:*", "s3:ListBucket")),
+            204,
+        ),
+        (&bob, of_policy("DELETE"), 403),
+        (&bob, ask("DELETE", "/team"), 403),
+        (&ann, of_policy("DELETE"), 204),
+        (&bob, ask("GET", "/team"), 200),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        assert_eq!(
+            who.sign(request).send(world.address).await.status,
+            status,
+            "row {row}"
+        );
+    }
+}

@@ -44,7 +44,7 @@ impl Keys {
     }
 
     /// The request, to be signed with these credentials.
-    fn sign(&self, mut request: Ask) -> Ask {
+    pub(crate) fn sign(&self, mut request: Ask) -> Ask {
         (request.access_key, request.secret) = (self.id.clone(), self.secret.clone());
         match &self.token {
             Some(token) => request.header("x-amz-security-token", token),

@@ -67,6 +67,8 @@ pub enum BucketSetting {
     Policy,
     /// Which kinds of public access are blocked.
     PublicAccessBlock,
+    /// The person who has written the policy, in lower case. No client reads or writes it.
+    PolicyAuthor,
 }
 
 /// What a setting has an effect on.
@@ -93,6 +95,7 @@ impl BucketSetting {
             Self::Ownership => (6, 7, Access),
             Self::Policy => (7, 7, Access),
             Self::PublicAccessBlock => (8, 7, Access),
+            Self::PolicyAuthor => (9, 10, Changes),
         }
     }
 

@@ -55,7 +55,7 @@ fn setting_text(kind: BucketSetting) -> &'static str {
         BucketSetting::Lifecycle => "lifecycle rules",
         BucketSetting::Notification => "notifications",
         BucketSetting::Ownership => "ownership controls",
-        BucketSetting::Policy => "the bucket policy",
+        BucketSetting::Policy | BucketSetting::PolicyAuthor => "the bucket policy",
         BucketSetting::PublicAccessBlock => "the block of public access",
     }
 }

@@ -45,7 +45,27 @@ impl Permit<Whole> {
         kind: BucketSetting,
         document: Option<String>,
     ) -> Result<(), BucketError> {
+        // First, so that no policy ever shuts out its own author.
+        if kind == BucketSetting::Policy && document.is_some() {
+            self.note_policy_author().await?;
+        }
         self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document))
+            .await
+    }
+
+    async fn note_policy_author(&self) -> Result<(), BucketError> {
+        let (kind, author) = (BucketSetting::PolicyAuthor, self.requester().person());
+        let matters = author.is_some() || self.bucket().setting(kind).is_some();
+        if !matters
+            || !self
+                .asker
+                .client()
+                .has_feature_level(kind.feature_level())
+                .await?
+        {
+            return Ok(());
+        }
+        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, author))
             .await
     }
 

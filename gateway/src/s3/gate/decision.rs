@@ -156,6 +156,20 @@ impl Asker {
                 upload.as_ref().and_then(Option::as_ref),
             );
             let mut case = self.with_policies(case, place, question, known.0, known.1);
+            let bars = |policy: &Policy| {
+                policy.bars(
+                    self.requester().principal(),
+                    &self.global_keys(bucket.tenant),
+                )
+            };
+            let is_barred =
+                question.action.undoes_policy() && settings.policy.as_deref().is_some_and(bars);
+            if (case.bucket_policy == Decision::Deny || is_barred)
+                && decide(&case) == Verdict::Allowed
+                && !self.may_lift_denial(bucket).await.map_err(ToS3::to_s3)?
+            {
+                return Ok(Answer::Denied);
+            }
             case.acl = AclGrant::Unknown;
             if decide(&case) != Verdict::DependsOnAcl {
                 return Ok(answer(&case));
@@ -195,6 +209,20 @@ impl Asker {
             Ok(answer(&case))
         })
         .await
+    }
+
+    /// Of all the people in the role that owns a bucket, only the author of its policy has the owner's exception.
+    async fn may_lift_denial(&self, bucket: &Bucket) -> Result<bool, client::BucketError> {
+        let (kind, person) = (BucketSetting::PolicyAuthor, self.requester().person());
+        Ok(person.is_none()
+            || !self
+                .client()
+                .has_feature_level(kind.feature_level())
+                .await?
+            || self
+                .scope(self.client().bucket_setting(bucket, kind))
+                .await?
+                == person)
     }
 
     /// Whether anything could allow this action on some object of the bucket.

@@ -248,6 +248,8 @@ pub fn protection(rows: &impl Rows, id: BucketId) -> Result<Option<Protection>, 
     let used = BUCKET_USAGE.get(rows, &id)?.map(|row| row.used);
     let of = |BucketRow { bucket, .. }| {
         let mut settings: Vec<_> = bucket.settings.iter().map(|it| it.kind).collect();
+        // It protects nothing, and the other site may not know its name.
+        settings.retain(|kind| *kind != messages::metadata::BucketSetting::PolicyAuthor);
         settings.sort_unstable();
         Protection {
             versioning: bucket.versioning,
