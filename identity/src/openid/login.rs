@@ -30,6 +30,8 @@ pub struct Login {
     pub person: Person,
     /// For the next renewal. `None`: the provider does not renew.
     pub refresh_token: Option<String>,
+    /// How long the provider accepts that token, if it says so, as Keycloak and AD FS do.
+    pub refresh_seconds: Option<u64>,
 }
 
 impl fmt::Debug for Login {
@@ -139,6 +141,9 @@ impl OpenIdProvider {
         Ok(Login {
             person: self.person_of(client, tokens).await?,
             refresh_token: refresh_token.map(str::to_owned),
+            refresh_seconds: ["refresh_expires_in", "refresh_token_expires_in"]
+                .into_iter()
+                .find_map(|name| tokens.get(name)?.as_u64().filter(|seconds| *seconds > 0)),
         })
     }
 

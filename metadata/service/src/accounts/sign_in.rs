@@ -55,6 +55,7 @@ struct Proven {
     admission: Admission,
     login: Login,
     refresh_token: Option<AccessKeySecret>,
+    refresh_seconds: Option<u64>,
 }
 
 enum Login {
@@ -194,6 +195,7 @@ impl Accounts {
             return Err(refused(SignInRefusal::NoSuchDirectory));
         };
         let found = self.offered(directory).await?;
+        let mut refresh_seconds = None;
         let (person, login, refresh_token) = match (proof, found.client.source()) {
             (Proof::Password { user, password, .. }, Source::Ldap(ldap)) => {
                 let person = ldap.authenticate(user, password.expose()).await;
@@ -205,6 +207,7 @@ impl Accounts {
             }
             (Proof::Device { code, .. }, Source::OpenId(openid)) => {
                 let done = answer_of(directory, openid.finish_login(code.expose()).await)?;
+                refresh_seconds = done.refresh_seconds;
                 let token = done.refresh_token.map(AccessKeySecret::new);
                 let login = token.as_ref().map_or(Login::None, |_| Login::New);
                 (done.person, login, token)
@@ -226,6 +229,7 @@ impl Accounts {
             admission,
             login,
             refresh_token,
+            refresh_seconds,
         })
     }
 
@@ -271,10 +275,12 @@ impl Accounts {
         if !holds || expires <= now || is_from_the_future {
             return Err(ended());
         }
+        let mut refresh_seconds = None;
         let answer = match (found.client.source(), &ticket.refresh_token) {
             (Source::Ldap(ldap), None) => ldap.look_up(&ticket.name).await.map(|it| (it, None)),
             (Source::OpenId(openid), Some(token)) => {
                 let renewed = openid.renew(token.expose()).await;
+                refresh_seconds = renewed.as_ref().ok().and_then(|it| it.refresh_seconds);
                 renewed.map(|it| (it.person, it.refresh_token.map(AccessKeySecret::new)))
             }
             _ => return Err(ended()),
@@ -292,6 +298,7 @@ impl Accounts {
             admission,
             login: Login::Renewed(Box::new(ticket)),
             refresh_token,
+            refresh_seconds,
         })
     }
 
@@ -340,6 +347,12 @@ impl Accounts {
             refresh_token: proven.refresh_token,
         };
         let ticket = self.seal_token(TICKET, &ticket).await?;
+        // The ticket keeps our own limit, because a renewal may move the provider's.
+        let left_ms = proven
+            .refresh_seconds
+            .unwrap_or(u64::MAX)
+            .saturating_mul(1000);
+        let expires = expires.min(WallTime(self.core.log.wall_now().0.saturating_add(left_ms)));
         Ok(Some(Renewal { ticket, expires }))
     }
 

@@ -12,8 +12,9 @@ use crate::queries::token_keys;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use crate::tables::{RING_KEY, RingRow, TOKEN_KEYS, TokenKeyRow};
+use crate::tables::{DIRECTORIES, RING_KEY, RingRow, TOKEN_KEYS, TokenKeyRow};
 use bytes::Bytes;
+use messages::directories::MAX_LOGIN_SECONDS;
 use messages::roles::MAX_USER_SESSION_SECONDS;
 
 /// How long a token key counts after the next one was added: the longest session, and an hour for clocks that differ.
@@ -51,7 +52,16 @@ pub(super) fn add_token_key(txn: &mut Txn<'_>, version: u32, secret: &Bytes) -> 
     if token_keys::due_version(txn)? != Some(version) {
         return Ok(Reply::Done);
     }
-    let ends_ms = cluster_time_ms(txn)?.saturating_add(TOKEN_KEY_LASTS_MS);
+    let mut lasts_ms = TOKEN_KEY_LASTS_MS;
+    // A job in a queue does not renew its login.
+    for row in DIRECTORIES.scan(txn, &[]) {
+        if row?.1.mapping.offer.login.is_some()
+            && feature_level::of_cluster(txn)? >= feature_level::LASTING_JOBS
+        {
+            lasts_ms = 1000 * u64::from(MAX_LOGIN_SECONDS);
+        }
+    }
+    let ends_ms = cluster_time_ms(txn)?.saturating_add(lasts_ms);
     let restored = TOKEN_KEYS.get(txn, &version)?;
     let earlier: Vec<_> = TOKEN_KEYS.entries(txn, &[]).collect::<Result<_, _>>()?;
     for (earlier, _) in earlier {
