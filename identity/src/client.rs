@@ -30,7 +30,14 @@ impl DirectoryClient {
         let source = match &directory.source {
             DirectorySource::Ldap(ldap) => Source::Ldap(LdapDirectory::new(ldap, secrets)?.into()),
             DirectorySource::OpenId(openid) => {
-                Source::OpenId(OpenIdProvider::new(openid, secrets)?.into())
+                let mut provider = OpenIdProvider::new(openid, secrets)?;
+                let needed = directory.rules.iter().flat_map(|rule| {
+                    rule.claims
+                        .keys()
+                        .chain(rule.group.as_ref().map(|_| &openid.groups_claim))
+                });
+                provider.needed = needed.cloned().collect();
+                Source::OpenId(provider.into())
             }
         };
         let group_of = |(number, rule): (u32, &MappingRule)| match (&source, &rule.group) {

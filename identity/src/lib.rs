@@ -22,6 +22,7 @@ pub mod ldap;
 pub mod openid;
 mod person;
 mod roles;
+mod tls;
 
 pub use client::{DirectoryClient, Source};
 pub use error::{DEADLINE, IdentityError, SettingsError};

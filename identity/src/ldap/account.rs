@@ -4,6 +4,7 @@
 //! passwords is not among them: anybody can cause one, and it must not end a running job.
 
 use super::connection::{Connection, Search};
+use super::dn::Dn;
 use super::entry::Entry;
 use super::failure::Failure;
 use super::settings::Settings;
@@ -17,6 +18,7 @@ use time::{OffsetDateTime, PrimitiveDateTime, UtcOffset};
 const DISABLED: i64 = 2;
 /// Active Directory counts steps of 100 ns since 1601.
 const STEPS_PER_SECOND: i64 = 10_000_000;
+const PRINCIPAL_NAME: &str = "msDS-PrincipalName";
 const SECONDS_FROM_1601_TO_1970: i64 = 11_644_473_600;
 
 /// What is read of a person in one flavour.
@@ -46,6 +48,7 @@ const STANDARD: Schema = Schema {
         "pwdEndTime",
         "nsAccountLock",
         "krbPrincipalExpiration",
+        "krbPasswordExpiration",
         "shadowExpire",
         "uid",
     ],
@@ -56,6 +59,7 @@ const ACTIVE_DIRECTORY: Schema = Schema {
     ids: &["objectGUID"],
     password_times: &["pwdLastSet"],
     others: &[
+        PRINCIPAL_NAME,
         "userAccountControl",
         "accountExpires",
         "objectSid",
@@ -78,7 +82,7 @@ impl Account {
         settings: &Settings,
         typed: &str,
     ) -> Result<Option<Self>, Failure> {
-        let Some(entry) = find_entry(connection, settings, typed).await? else {
+        let Some(entry) = find_typed(connection, settings, typed).await? else {
             return Ok(None);
         };
         let attribute = &settings.name_attribute;
@@ -91,7 +95,7 @@ impl Account {
         };
         // Otherwise an alias, or a letter with the same lower case, could give somebody the name of another person.
         if name != typed {
-            let named = find_entry(connection, settings, &name).await?;
+            let named = find_entry(connection, settings, attribute, &name).await?;
             if named.is_none_or(|named| named.dn != entry.dn) {
                 return Ok(None);
             }
@@ -102,6 +106,14 @@ impl Account {
         }
         let stamp = stamp(settings.flavour, &entry)?;
         Ok(Some(Self { name, stamp, entry }))
+    }
+
+    /// FreeIPA accepts such a password, so that it can be changed. Running logins go on.
+    pub(super) fn has_expired_password(&self) -> Result<bool, Failure> {
+        let end = self
+            .entry
+            .optional::<GeneralizedTime>("krbPasswordExpiration")?;
+        Ok(end.is_some_and(|end| end.0 <= OffsetDateTime::now_utc().unix_timestamp()))
     }
 }
 
@@ -116,10 +128,51 @@ fn schema(flavour: LdapFlavour) -> &'static Schema {
     }
 }
 
+/// Also takes `ann@example.org`, and in Active Directory `EXAMPLE\ann`.
+async fn find_typed(
+    connection: &mut Connection,
+    settings: &Settings,
+    typed: &str,
+) -> Result<Option<Entry>, Failure> {
+    let (attribute, is_windows) = (
+        settings.name_attribute.as_str(),
+        settings.flavour == LdapFlavour::ActiveDirectory,
+    );
+    let mut forms = vec![(attribute, typed)];
+    if let Some((name, domain)) = typed.rsplit_once('@') {
+        forms.extend(is_windows.then_some(("userPrincipalName", typed)));
+        let domain = Dn::parse(&format!("dc={}", domain.replace('.', ",dc=")));
+        forms.extend(
+            (domain.is_some() && domain == settings.people_base.domain())
+                .then_some((attribute, name)),
+        );
+    } else if let Some((_, name)) = typed
+        .split_once('\\')
+        .filter(|(_, name)| is_windows && is_name(name))
+    {
+        // Only this attribute has the short name of the domain, and no search can ask for it.
+        let is_meant = |entry: &Entry| {
+            entry
+                .main_value(PRINCIPAL_NAME)
+                .is_none_or(|it| it.to_lowercase() == typed.to_lowercase())
+        };
+        return Ok(find_entry(connection, settings, "sAMAccountName", name)
+            .await?
+            .filter(is_meant));
+    }
+    for (by, name) in forms.into_iter().filter(|(_, name)| is_name(name)) {
+        if let found @ Some(_) = find_entry(connection, settings, by, name).await? {
+            return Ok(found);
+        }
+    }
+    Ok(None)
+}
+
 /// The entry with this name, if there is exactly one.
 async fn find_entry(
     connection: &mut Connection,
     settings: &Settings,
+    by: &str,
     name: &str,
 ) -> Result<Option<Entry>, Failure> {
     let (schema, attribute) = (schema(settings.flavour), settings.name_attribute.as_str());
@@ -129,7 +182,7 @@ async fn find_entry(
     let search = Search {
         flavour: settings.flavour,
         base: &settings.people_base,
-        filter: &format!("(&({attribute}={name}){kind}{wanted})"),
+        filter: &format!("(&({by}={name}){kind}{wanted})"),
         attributes: &[&attributes[..], &[attribute]].concat(),
         most: 1,
     };

@@ -201,7 +201,9 @@ impl Question for WhoIs<'_> {
             return Ok(None);
         };
         if let Some(password) = self.password {
-            if !connection.bind_person(&account.entry.dn, password).await? {
+            if account.has_expired_password()?
+                || !connection.bind_person(&account.entry.dn, password).await?
+            {
                 return Ok(None);
             }
             // A person may see other groups than the reader, and a renewal has to find the same.

@@ -5,10 +5,7 @@ use super::is_password;
 use messages::accounts::AccessKeySecret;
 use messages::directories::{DirectorySecrets, LdapFlavour, LdapSettings, PublicDocument};
 use reqwest::Url;
-use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::ServerName;
 use std::sync::Arc;
 use tokio_rustls::TlsConnector;
 
@@ -120,33 +117,11 @@ fn parse_filter(text: &str) -> Result<String, String> {
 }
 
 fn connector(authority: Option<&PublicDocument>) -> Result<TlsConnector, String> {
-    let roots = match authority {
-        Some(PublicDocument(pem)) => {
-            parse_roots(pem).ok_or("the authority must be certificates in PEM, without a key")?
-        }
-        None => host_roots().ok_or("this host trusts no certificates; give the authority")?,
-    };
-    // rustls is built with two providers, and cannot choose.
-    let builder = ClientConfig::builder_with_provider(aws_lc_rs::default_provider().into());
-    let builder = builder.with_safe_default_protocol_versions();
-    let builder = builder.map_err(|error| error.to_string())?;
-    let config = builder.with_root_certificates(roots).with_no_client_auth();
-    Ok(Arc::new(config).into())
-}
-
-fn parse_roots(pem: &str) -> Option<RootCertStore> {
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        roots.add(certificate.ok()?).ok()?;
-    }
     // Auditors can read the authority.
-    (!roots.is_empty() && !pem.contains("PRIVATE KEY")).then_some(roots)
-}
-
-fn host_roots() -> Option<RootCertStore> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    (!roots.is_empty()).then_some(roots)
+    if authority.is_some_and(|it| it.0.contains("PRIVATE KEY")) {
+        return Err("the authority must be certificates in PEM, without a key".to_owned());
+    }
+    Ok(Arc::new(crate::tls::config(authority.map(|it| it.0.as_bytes()))?).into())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Requests to a provider. Responses have a bound, and errors repeat nothing of them, since they may contain tokens.
 
 use crate::error::{IdentityError, SettingsError};
-use reqwest::{Certificate, Client, RequestBuilder, StatusCode, Url};
+use reqwest::{Client, RequestBuilder, StatusCode, Url};
 use rpc::direct_client;
 use serde_json::{Map, Value};
 use std::time::Duration;
@@ -24,13 +24,9 @@ pub(super) struct Response {
 pub(super) fn client(authority: Option<&[u8]>) -> Result<Client, SettingsError> {
     // Each request has its own connection. One that has died while it was idle would cost a refresh token.
     let mut builder = direct_client().http1_only().pool_max_idle_per_host(0);
-    if let Some(pem) = authority {
-        let certificates = Certificate::from_pem_bundle(pem).unwrap_or_default();
-        if certificates.is_empty() {
-            let problem = "the authority must be one or more certificates in PEM";
-            return Err(SettingsError(problem.to_owned()));
-        }
-        builder = builder.tls_certs_only(certificates);
+    if authority.is_some() {
+        builder = builder
+            .tls_backend_preconfigured(crate::tls::config(authority).map_err(SettingsError)?);
     }
     builder.user_agent("strongroom").build().map_err(|error| {
         let what = match authority {

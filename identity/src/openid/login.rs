@@ -157,7 +157,10 @@ impl OpenIdProvider {
             None => (Object::new(), None),
         };
         if !(issued.is_some() && self.is_complete(&claims)) {
-            match client.userinfo(tokens).await? {
+            match client
+                .userinfo(tokens, self.lacks_needed(&claims) || issued.is_none())
+                .await?
+            {
                 Some(userinfo) => add_userinfo(&mut claims, userinfo)?,
                 None if issued.is_some() => {}
                 None => {

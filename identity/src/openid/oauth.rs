@@ -139,8 +139,13 @@ impl OAuthClient {
         Err(refusal.into())
     }
 
-    /// What the provider says now about the person of an access token. `None`: it has no endpoint for that.
-    pub(super) async fn userinfo(&self, tokens: &Object) -> Result<Option<Object>, IdentityError> {
+    /// What the provider says now about the person of an access token. `None`: it has no endpoint for that, or it refuses as
+    /// AD FS does, and the answer is not `needed`.
+    pub(super) async fn userinfo(
+        &self,
+        tokens: &Object,
+        needed: bool,
+    ) -> Result<Option<Object>, IdentityError> {
         let endpoints = self.discovery.endpoints().await?;
         let (Some(address), Some(token)) = (&endpoints.userinfo, text(tokens, "access_token"))
         else {
@@ -151,6 +156,7 @@ impl OAuthClient {
         let response = http::send(address, request.header(ACCEPT, "application/json")).await?;
         match response.status.is_success() {
             true => response.object().map(Some),
+            false if !needed && matches!(response.status.as_u16(), 401 | 403) => Ok(None),
             false => Err(response.problem(&format!("answers {}", response.status))),
         }
     }

@@ -27,6 +27,8 @@ pub struct OpenIdProvider {
     discovery: Option<Arc<Discovery>>,
     pub(super) login: Option<OAuthClient>,
     pub(super) successors: Successors,
+    /// The claims that rules ask for.
+    pub(crate) needed: Vec<String>,
 }
 
 impl OpenIdProvider {
@@ -75,6 +77,7 @@ impl OpenIdProvider {
             login: login.map(|(login, discovery)| OAuthClient::new(login, secret, discovery)),
             discovery,
             successors: Successors::default(),
+            needed: vec![settings.groups_claim.clone()],
         })
     }
 
@@ -137,7 +140,9 @@ impl OpenIdProvider {
         let groups_claim = &self.settings.groups_claim;
         // Entra refers to its own API instead of listing more than 200 groups. They are not known, which differs from none.
         let elsewhere = claims.get("_claim_names");
-        if elsewhere.is_some_and(|names| find(names, groups_claim).is_some()) {
+        if self.needed.contains(groups_claim)
+            && elsewhere.is_some_and(|names| find(names, groups_claim).is_some())
+        {
             return Err(IdentityError::Unreachable(format!(
                 "the provider has left the claim {groups_claim} out of a token, as it does for too many groups; let it list only the groups of this client"
             )));
@@ -157,6 +162,12 @@ impl OpenIdProvider {
         let claims = Value::Object(claims.clone());
         let has = |name: &str| find(&claims, name).is_some();
         has(&self.settings.name_claim) && has(&self.settings.groups_claim)
+    }
+
+    pub(super) fn lacks_needed(&self, claims: &Object) -> bool {
+        let claims = Value::Object(claims.clone());
+        let mut needed = self.needed.iter().chain([&self.settings.name_claim]);
+        needed.any(|name| find(&claims, name).is_none())
     }
 
     fn name_in(&self, claims: &Object) -> Option<String> {

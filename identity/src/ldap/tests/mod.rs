@@ -334,3 +334,29 @@ fn only_groups_of_the_base_and_its_domain_can_be_found() {
         assert_eq!(found, [true, false, finds_child]);
     }
 }
+
+#[tokio::test]
+async fn an_expired_password_begins_no_login_and_ends_none() {
+    let entry = encoded_entry(
+        BOB,
+        "uid=bob entryUUID=1 krbPasswordExpiration=20200101000000Z",
+    );
+    let server = server(move |it| {
+        matches!(it, Request::People(_)).then(|| reply(it, vec![entry.clone()], 0))
+    })
+    .await;
+    let directory = directory(&[&server]);
+    assert_eq!(directory.authenticate("bob", "right").await, Err(REFUSED));
+    directory.look_up("bob").await.unwrap();
+}
+
+#[tokio::test]
+async fn a_name_may_have_the_domain_of_the_directory() {
+    let server = server(|it| {
+        matches!(it, Request::People(filter) if filter[1] != "bob").then(|| reply(it, vec![], 0))
+    })
+    .await;
+    let directory = directory(&[&server]);
+    assert_eq!(directory.look_up("bob@TEST").await.unwrap().name, "bob");
+    assert_eq!(directory.look_up("bob@other").await, Err(REFUSED));
+}

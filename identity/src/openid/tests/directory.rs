@@ -180,7 +180,7 @@ async fn settings_that_cannot_work_or_have_no_effect_are_refused() {
         (&|it, _| it.keys = address("http://127.0.0.1/"), "https"),
         (&|it, _| it.keys = address("https://a:b@c.test"), "password"),
         (&|it, _| it.authority = pem("text"), "PEM"),
-        (&|it, _| it.authority = pem(damaged), "cannot be used"),
+        (&|it, _| it.authority = pem(damaged), "certificates in PEM"),
         (&|it, _| it.keys = given(&public), "no effect"),
         (&|it, _| keyed(it, &"{}"), "no JSON Web Key Set"),
         (&|it, _| keyed(it, &json!({"keys": []})), "no public key"),

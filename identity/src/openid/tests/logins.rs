@@ -261,3 +261,26 @@ async fn futures_are_send() {
     check(directory.renew(""));
     check(crate::openid::IdentityKeys::new(Vec::new()).verify(""));
 }
+
+#[tokio::test]
+async fn rules_without_groups_need_none() {
+    let (idp, mut directory) = start().await;
+    directory.needed.clear();
+    let token = idp.token(json!({"groups": null, "_claim_names": {"groups": "src1"}}));
+    idp.reply(
+        "/token",
+        200,
+        json!({"access_token": "a", "id_token": token, "refresh_token_expires_in": 600}),
+    );
+    idp.reply("/userinfo", 401, "");
+    assert_eq!(
+        directory
+            .finish_login("code")
+            .await
+            .unwrap()
+            .refresh_seconds,
+        Some(600)
+    );
+    idp.reply("/userinfo", 503, "");
+    assert_unreachable(directory.finish_login("code").await, "503");
+}

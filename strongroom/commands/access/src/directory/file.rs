@@ -96,8 +96,33 @@ struct RuleTable {
 struct NamedFiles<'a>(&'a dyn Fn(&Path) -> Result<String>);
 
 pub(super) fn read(file: &Path, names: &LabelCatalogue) -> Result<(Directory, DirectorySecrets)> {
-    let beside = |path: &Path| read_text(&file.parent().unwrap_or(file).join(path));
+    let beside = |path: &Path| {
+        let path = file.parent().unwrap_or(file).join(path);
+        exported_certificates(&path).map_or_else(|| read_text(&path), Ok)
+    };
     parse(&read_text(file)?, names, NamedFiles(&beside)).with_context(|| file.display().to_string())
+}
+
+/// The certificates of a binary `.cer` or `.p7b` file, in PEM.
+fn exported_certificates(path: &Path) -> Option<String> {
+    // A pipe can be read only once.
+    path.metadata()
+        .ok()
+        .filter(|it| it.is_file() && it.len() < 1 << 20)?;
+    let bytes = std::fs::read(path).ok()?;
+    let found = (0..bytes.len()).filter_map(|at| {
+        // A sequence with a length of two bytes.
+        let [0x30, 0x82, high, low, ..] = bytes[at..] else {
+            return None;
+        };
+        let certificate = bytes[at..]
+            .get(..4 + usize::from(u16::from_be_bytes([high, low])))?
+            .into();
+        ca::validity_seconds(&certificate)
+            .ok()
+            .map(|_| ca::to_pem(&certificate))
+    });
+    Some(String::from_iter(found)).filter(|pem| !pem.is_empty())
 }
 
 fn parse(
