@@ -18,6 +18,7 @@ use super::directories::{MAX_DIRECTORIES, MAX_SIGN_OUTS};
 use super::metadata::WallTime;
 use super::roles::MAX_ROLES;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::fmt;
 use types::id::TenantId;
 use types::name::is_plain_name;
@@ -180,20 +181,87 @@ pub enum PolicyChange {
     RemoveRole { name: String },
 }
 
-/// Shows no document.
+/// The audit records this. It shows no document.
 impl fmt::Debug for PolicyChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::AddGroup { .. } => "AddGroup(..)",
-            Self::RemoveGroup { .. } => "RemoveGroup(..)",
-            Self::SetMember { .. } => "SetMember(..)",
-            Self::SetPolicy { .. } => "SetPolicy(..)",
-            Self::Attach { .. } => "Attach(..)",
-            Self::AddPolicy { .. } => "AddPolicy(..)",
-            Self::AddRole { .. } => "AddRole(..)",
-            Self::ChangeRole { .. } => "ChangeRole(..)",
-            Self::RemoveRole { .. } => "RemoveRole(..)",
-        })
+        match self {
+            Self::AddGroup { name, .. } => write!(f, "AddGroup({name:?})"),
+            Self::RemoveGroup { name } => write!(f, "RemoveGroup({name:?})"),
+            Self::SetMember {
+                group,
+                user,
+                member,
+            } => {
+                let verb = if *member { "Add" } else { "Remove" };
+                write!(f, "{verb}Member {{ user: {user:?}, group: {group:?} }}")
+            }
+            Self::SetPolicy {
+                holder,
+                name,
+                document: None,
+            } => write!(f, "RemovePolicy {{ name: {name:?}, of: {holder:?} }}"),
+            Self::SetPolicy { holder, name, .. } | Self::AddPolicy { holder, name, .. } => {
+                write!(f, "SetPolicy {{ name: {name:?}, of: {holder:?} }}")
+            }
+            Self::Attach {
+                holder,
+                policy,
+                attached: true,
+            } => write!(f, "Attach {{ policy: {policy:?}, to: {holder:?} }}"),
+            Self::Attach { holder, policy, .. } => {
+                write!(f, "Detach {{ policy: {policy:?}, from: {holder:?} }}")
+            }
+            Self::AddRole { name, trust, .. } => write!(
+                f,
+                "AddRole {{ name: {name:?}, trust: {:?} }}",
+                principals(trust)
+            ),
+            Self::ChangeRole {
+                name,
+                trust,
+                max_seconds,
+                ..
+            } => {
+                let trust = trust.as_deref().map(principals);
+                write!(
+                    f,
+                    "ChangeRole {{ name: {name:?}, trust: {trust:?}, max_seconds: {max_seconds:?} }}"
+                )
+            }
+            Self::RemoveRole { name } => write!(f, "RemoveRole({name:?})"),
+        }
+    }
+}
+
+/// Whom each statement of a policy allows or denies something. Resources and other conditions may have classified names.
+pub(crate) fn principals(document: &str) -> Vec<String> {
+    fn texts(value: &Value) -> Vec<&str> {
+        match value {
+            Value::Array(all) => all.iter().flat_map(texts).collect(),
+            Value::Object(all) => all.values().flat_map(texts).collect(),
+            one => Vec::from_iter(one.as_str()),
+        }
+    }
+    let words = |statement: &Value| {
+        let mut words = [texts(&statement["Effect"]), texts(&statement["Principal"])].concat();
+        if let Some(others) = statement.get("NotPrincipal") {
+            words.extend([vec!["all but"], texts(others)].concat());
+        }
+        for (operator, keys) in statement["Condition"].as_object().into_iter().flatten() {
+            for (key, names) in keys
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter(|(key, _)| key.to_lowercase().ends_with(":sub"))
+            {
+                words.extend([vec!["if", key, operator], texts(names)].concat());
+            }
+        }
+        words.join(" ")
+    };
+    match &serde_json::from_str::<Value>(document).unwrap_or_default()["Statement"] {
+        Value::Array(all) => all.iter().map(words).collect(),
+        one => vec![words(one)],
     }
 }
 
@@ -265,7 +333,7 @@ pub enum PolicyRefusal {
 mod tests {
     use super::*;
 
-    /// What users wrote is not printed.
+    /// The audit gets only the names of a change.
     #[test]
     fn documents_do_not_print() {
         let text = || "shown to nobody".to_owned();
@@ -280,13 +348,13 @@ mod tests {
             attached_to: Vec::new(),
         };
         let change = PolicyChange::SetPolicy {
-            holder: PolicyHolder::User(text()),
-            name: text(),
+            holder: PolicyHolder::User("ada".into()),
+            name: "read".into(),
             document: Some(text()),
         };
         let new = PolicyChange::AddPolicy {
-            holder: PolicyHolder::User(text()),
-            name: text(),
+            holder: PolicyHolder::User("ada".into()),
+            name: "read".into(),
             document: text(),
             description: text(),
         };

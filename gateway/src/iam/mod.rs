@@ -57,7 +57,7 @@ use messages::roles::SessionOrigin;
 use messages::trail::RefusedRequest;
 use s3s::{HttpResponse, S3Error, S3ErrorCode};
 use sign_in::Visit;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// An API, by the service for which its requests are signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -173,7 +173,10 @@ impl Iam {
     ) -> HttpResponse {
         let (parts, body) = request.into_parts();
         let mut operation = String::new();
-        let answered = self.answer((api, id), &parts, body, &mut operation).await;
+        let proven = OnceLock::new();
+        let answered = self
+            .answer((api, id), &parts, body, &mut operation, &proven)
+            .await;
         let result = match &answered {
             Ok(_) => "done",
             Err(error) => error.code(),
@@ -188,7 +191,15 @@ impl Iam {
         match answered {
             Ok(elements) => answer::response(api, &operation, &elements, id),
             Err(error) => {
-                if error.is_refusal() {
+                if let Some(origin) = proven.into_inner() {
+                    // The trail has the session already, so this record must not be dropped.
+                    let refused = RefusedRequest {
+                        origin,
+                        why: error.code().to_owned(),
+                        ..RefusedRequest::default()
+                    };
+                    self.refusals.note_known(refused).await;
+                } else if error.is_refusal() {
                     self.note_refusal(&parts, operation, id, &error);
                 }
                 error.response(api, id)
@@ -218,9 +229,12 @@ impl Iam {
         parts: &Parts,
         body: RequestBody,
         operation: &mut String,
+        proven: &OnceLock<RequestOrigin>,
     ) -> IamResult {
         if !parts.headers.contains_key(header::AUTHORIZATION) {
-            return self.answer_unsigned(id, parts, body, operation).await;
+            return self
+                .answer_unsigned(id, parts, body, operation, proven)
+                .await;
         }
         let signed = signature::check(api, parts, body, &self.authenticator, &self.limits).await?;
         let mut form = Form::parse(parts.uri.query(), &signed.body)?;
@@ -258,6 +272,7 @@ impl Iam {
         parts: &Parts,
         body: RequestBody,
         operation: &mut String,
+        proven: &OnceLock<RequestOrigin>,
     ) -> IamResult {
         let body = signature::read(parts, body, &self.limits).await?;
         let form = &mut Form::parse(parts.uri.query(), &body)?;
@@ -274,6 +289,7 @@ impl Iam {
             origin,
             accounts: &*accounts,
             failed_proofs: &self.failed_proofs,
+            proven,
         };
         let answered = match &*action {
             "AssumeRoleWithWebIdentity" => {

@@ -33,6 +33,8 @@ pub(super) struct Visit<'v> {
     pub(super) origin: RequestOrigin,
     pub(super) accounts: &'v dyn AccountService,
     pub(super) failed_proofs: &'v FailedProofs,
+    /// Who has sent it, once a metadata server has made their session.
+    pub(super) proven: &'v std::sync::OnceLock<RequestOrigin>,
 }
 
 pub(super) enum SignInError {
@@ -87,6 +89,15 @@ pub(super) async fn sign_in(
         error => SignInError::Other(error.into()),
     })?;
     let session = &signed_in.issued.session;
+    visit.proven.get_or_init(|| RequestOrigin {
+        user: format!(
+            "{}/{}",
+            session.credential.user.name,
+            session.role_session.as_deref().unwrap_or_default()
+        ),
+        via: session.via.clone().unwrap_or_default(),
+        ..visit.origin.clone()
+    });
     let assumption = Assumption {
         head,
         claims: session.claims.as_ref().ok_or_else(denied)?,

@@ -146,6 +146,14 @@ impl fmt::Debug for SetBucketSetting {
         f.debug_struct("SetBucketSetting")
             .field("bucket", &self.bucket)
             .field("kind", &self.kind)
+            .field(
+                "statements",
+                &self
+                    .document
+                    .as_deref()
+                    .filter(|_| self.kind == BucketSetting::Policy)
+                    .map(crate::policies::principals),
+            )
             .finish_non_exhaustive()
     }
 }

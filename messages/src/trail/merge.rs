@@ -19,6 +19,7 @@ const WRITING_CALLS: [&str; 5] = [
 /// Merges the rows that have the same request, object and version. Each stays where the first of them was.
 pub fn merge_requests(mut rows: Vec<AuditRow>) -> Vec<AuditRow> {
     name_versions_of_sources(&mut rows);
+    refuse_sign_ins(&mut rows);
     let groups = groups(&rows);
     let mut rows: Vec<Option<AuditRow>> = rows.into_iter().map(Some).collect();
     let merged = groups.into_iter().filter_map(|group| {
@@ -26,6 +27,25 @@ pub fn merge_requests(mut rows: Vec<AuditRow>) -> Vec<AuditRow> {
         merge(parts.collect())
     });
     merged.collect()
+}
+
+/// A gateway checks the role's trust policy after the metadata server has made the session.
+fn refuse_sign_ins(rows: &mut [AuditRow]) {
+    let request = |row: &AuditRow| (row.caller.clone(), row.request.clone());
+    let refusals = rows
+        .iter()
+        .filter(|row| is_refusal(row) && row.bucket.is_empty() && !row.request.is_empty());
+    let refusals: HashMap<_, _> = refusals
+        .map(|row| (request(row), row.result.clone()))
+        .collect();
+    for row in rows
+        .iter_mut()
+        .filter(|row| row.call == AuditRecord::SIGN_IN && row.result == AuditRow::DONE)
+    {
+        if let Some(refusal) = refusals.get(&request(row)) {
+            row.result.clone_from(refusal);
+        }
+    }
 }
 
 /// A copy out of a data set version looks its source up there, and then refers to the bytes in the version's bucket. Both
@@ -126,6 +146,16 @@ fn merge(mut parts: Vec<AuditRow>) -> Option<AuditRow> {
                 own.clone_from(other);
             }
         }
+    }
+    if row.call == "set_bucket_setting" {
+        let mut details = Vec::from_iter(
+            parts
+                .iter()
+                .filter(|it| it.call == row.call)
+                .map(|it| it.detail.as_str()),
+        );
+        details.dedup();
+        row.detail = details.join("; ");
     }
     let ranges = parts.iter().filter_map(|it| it.first_byte.zip(it.bytes));
     let ranges: Vec<(u64, u64)> = ranges.collect();

@@ -221,4 +221,52 @@ mod tests {
             ""
         );
     }
+
+    #[test]
+    fn a_change_of_access_names_whom_it_concerns() {
+        use crate::policies::{PolicyChange, PolicyHolder};
+        let document = r#"{"Statement": {"Effect": "Deny", "Principal": "*", "Resource": "classified",
+            "Condition": {"StringEquals": {"corp:sub": "bob", "s3:prefix": "classified"}}}}"#;
+        let (holder, name, document) = (
+            PolicyHolder::User("bob".into()),
+            || "x".to_owned(),
+            || Some(document.to_owned()),
+        );
+        for (change, words) in [
+            (
+                PolicyChange::SetMember {
+                    group: name(),
+                    user: "bob".into(),
+                    member: false,
+                },
+                "remove member, user bob, group x",
+            ),
+            (
+                PolicyChange::SetPolicy {
+                    holder,
+                    name: name(),
+                    document: document(),
+                },
+                "set policy, name x, of user bob",
+            ),
+            (
+                PolicyChange::ChangeRole {
+                    name: name(),
+                    trust: document(),
+                    description: document(),
+                    max_seconds: None,
+                },
+                "change role, name x, trust Deny * if corp:sub StringEquals bob",
+            ),
+        ] {
+            assert_eq!(
+                plain_words(
+                    &format!("change: {change:?}"),
+                    None,
+                    &LabelCatalogue::default()
+                ),
+                words
+            );
+        }
+    }
 }

@@ -36,7 +36,7 @@ pub struct AuditRow {
     pub first_byte: Option<u64>,
     /// How many bytes were handed out.
     pub bytes: Option<u64>,
-    /// The label of the bucket.
+    /// The label of the bucket, or that a sign-in has given.
     pub label: String,
     /// [`Self::DONE`], [`Self::NOT_KNOWN`], or why it was not done.
     pub result: String,
@@ -117,6 +117,9 @@ impl AuditRow {
             bytes: record.range.map(|(_, count)| count),
             label: match record.bucket_id {
                 Some(_) => names.text(&record.label),
+                None if record.call == AuditRecord::SIGN_IN => {
+                    origin.label.iter().map(|it| names.text(it)).collect()
+                }
                 None => String::new(),
             },
             result: if result.is_empty() {
