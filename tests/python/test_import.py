@@ -168,6 +168,20 @@ def test_objects_at_or_below_what_is_skipped_are_not_deleted(s3, bucket, tmp_pat
     assert set(contents(s3, bucket)) == {*kept, "file"}
 
 
+def test_what_is_excluded_is_named_and_neither_sent_nor_deleted(s3, bucket, tmp_path):
+    left_out = ["a/.DS_Store", "System Volume Information/x", "a/listed.tmp"]
+    kept = ["a/file", "b/a/other.tmp"]
+    folder = write(tmp_path / "in", dict.fromkeys(left_out + kept, b"1"))
+    sums = tmp_path / "sums"
+    digest = hashlib.sha256(b"1").hexdigest()
+    sums.write_text("".join(f"{digest}  {name}\n" for name in [*kept, "a/listed.tmp"]))
+    options = [f"--exclude={it}" for it in (".DS_Store", "System Volume Information/", "a/*.tmp")]
+    _, findings = run_import(folder, bucket, "--checksums", sums, "--tag", "v1", *options)
+    assert findings == dict.fromkeys(left_out, "skipped")
+    dataset("import", folder, bucket, "--delete", "--exclude=b", *options, code=1)
+    assert set(contents(s3, bucket)) == set(contents(s3, f"{bucket}--v1")) == set(kept)
+
+
 def test_an_import_goes_on_after_kill(s3, bucket, tmp_path):
     folder = write(tmp_path, {"large": LARGE, "small": b"1", "smaller": b""})
     foreign = s3.create_multipart_upload(Bucket=bucket, Key="large")["UploadId"]

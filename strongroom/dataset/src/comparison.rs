@@ -38,6 +38,11 @@ pub(super) fn compare(
     let (mut sums, mut weak) = (ListedSums::new()?, 0_u64);
     let mut erased = BTreeSet::new();
     manifest::verify(manifest, ca, as_json, &mut |object, line| {
+        ensure!(
+            !source.exclusions.has(&object.key),
+            "--exclude hides {:?}, which the manifest has",
+            object.key
+        );
         if object.erased.as_ref().is_some_and(Erasure::is_whole) {
             erased.insert(object.key);
             return Ok(());

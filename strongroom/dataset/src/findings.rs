@@ -1,5 +1,6 @@
 //! What an import or a verification has found wrong with single files. Every one is named, however many there are.
 
+use super::exclusions::Exclusions;
 use super::spool::{Sorted, Spool};
 use anyhow::Result;
 use cli::output::display::printable;
@@ -8,6 +9,8 @@ use host::stdout::write_line;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+
+pub(super) const EXCLUDED: &str = "--exclude leaves it out";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -57,6 +60,7 @@ pub(super) struct Findings(Mutex<Collected>);
 struct Collected {
     by_name: Spool<(Kind, String)>,
     problems: u64,
+    exclusions: Exclusions,
 }
 
 impl Kind {
@@ -76,18 +80,34 @@ impl Findings {
         Ok(Self(Mutex::new(Collected {
             by_name,
             problems: 0,
+            exclusions: Exclusions::default(),
         })))
+    }
+
+    /// What is wrong with these files of the source is no problem from now on.
+    pub(super) fn excuse(&self, exclusions: &Exclusions) {
+        self.0.lock().exclusions.clone_from(exclusions);
     }
 
     pub(super) fn add(&self, kind: Kind, name: &str, detail: impl ToString) -> Result<()> {
         let mut collected = self.0.lock();
+        let (kind, detail) = match kind {
+            Kind::Missing if collected.exclusions.has(name) => (
+                Kind::Skipped,
+                "it is listed, and was not checked".to_owned(),
+            ),
+            Kind::Link | Kind::Special | Kind::InvalidName | Kind::Unreadable
+                if collected.exclusions.has(name) =>
+            {
+                (Kind::Skipped, EXCLUDED.to_owned())
+            }
+            _ => (kind, detail.to_string()),
+        };
         collected.problems += u64::from(!matches!(
             kind,
             Kind::Skipped | Kind::Erased | Kind::MayBeErased | Kind::Deleted | Kind::ToDelete
         ));
-        collected
-            .by_name
-            .push(name.to_owned(), &(kind, detail.to_string()))
+        collected.by_name.push(name.to_owned(), &(kind, detail))
     }
 
     /// Notes a [`FileProblem`], and returns `None` for it. Another error is passed on, with the name.

@@ -21,6 +21,7 @@ mod checksum_list;
 mod comparison;
 mod description;
 mod diff;
+mod exclusions;
 mod findings;
 mod folded_name;
 mod fork;

@@ -69,7 +69,7 @@ pub(super) struct Options {
     #[arg(long)]
     delete: bool,
     /// Bring along a bucket's ETags, dates, old versions, locks and settings. Needs `strongroom bucket carry-over`
-    #[arg(long, conflicts_with = "checksums")]
+    #[arg(long, conflicts_with_all = ["checksums", "exclude"])]
     carry_over: bool,
     /// Also copy what two operators have erased from the bucket; otherwise it is named and left out
     #[arg(long)]
@@ -101,10 +101,11 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
             || options.tag.is_some()
             || options.card.card.is_some()
             || options.carry_over
+            || !options.reading.exclusions.exclude.is_empty()
             || options.delete;
         ensure!(
             !has_others,
-            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --carry-over and --delete"
+            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --exclude, --carry-over and --delete"
         );
         ensure!(
             !options.dry_run,
@@ -262,6 +263,9 @@ impl Tag {
         if let Some(list) = import.list {
             source += &format!(", verified against {}", list.describe());
         }
+        for pattern in &import.source.exclusions.exclude {
+            source += &format!(", without {pattern}");
+        }
         if round.totals.erased_files > 0 {
             source += &format!(", without erased records: {}", round.totals.erased_files);
         }
@@ -360,7 +364,12 @@ fn settle_leftovers(
     // An empty folder may be a disk that is not mounted.
     let is_safe = findings.problems() == 0 && round.files > 0;
     run_all(round.leftovers()?, import.jobs, |(name, unknown)| {
-        if let Some(why) = unknown {
+        let excluded = import
+            .source
+            .exclusions
+            .has(&name)
+            .then(|| "--exclude hides its file, so it stays until you delete it".to_owned());
+        if let Some(why) = excluded.or(unknown) {
             return findings.add(Kind::OnlyInBucket, &name, why);
         }
         match (deletes, is_safe) {
@@ -435,6 +444,12 @@ fn print_summary(
     }
     for what in left_behind {
         text += &format!("\nleft behind: {}", printable(what));
+    }
+    for pattern in &import.source.exclusions.exclude {
+        text += &format!(
+            "\nleft out, and not checked: {}",
+            printable(pattern.as_str())
+        );
     }
     match import.list {
         Some(list) if problems == 0 => {

@@ -8,7 +8,8 @@ pub(super) mod failures;
 mod folder;
 pub(super) mod left_behind;
 
-use super::findings::{Findings, Kind};
+use super::exclusions::Exclusions;
+use super::findings::{EXCLUDED, Findings, Kind};
 use super::folded_name::fold;
 use super::listed_sum::{ListHasher, ListedSum};
 use super::spool::{Sorted, Spool};
@@ -31,6 +32,8 @@ pub(super) struct SourceOptions {
     /// Leave out links, devices, pipes and sockets; they are still named
     #[arg(long)]
     skip_special: bool,
+    #[command(flatten)]
+    pub(super) exclusions: Exclusions,
     /// The address of the store that has the source bucket, if it is not this cluster; several are separated by commas
     #[arg(long, value_name = "URL", requires = "source_profile")]
     source_endpoint: Option<Endpoints>,
@@ -48,7 +51,12 @@ pub(super) struct SourceOptions {
     pub(super) jobs: u16,
 }
 
-pub(super) enum Source {
+pub(super) struct Source {
+    place: Place,
+    pub(super) exclusions: Exclusions,
+}
+
+enum Place {
     Folder(Folder),
     Bucket(Box<SourceBucket>),
 }
@@ -121,38 +129,46 @@ impl SourceFile {
 
 impl Source {
     pub(super) fn open(text: &str, options: &SourceOptions) -> Result<Self> {
+        let at = |place| Self {
+            place,
+            exclusions: options.exclusions.clone(),
+        };
         if text.starts_with("s3://") {
             ensure!(
                 !options.follow_links && !options.skip_special,
                 "--follow-links and --skip-special are for a folder, and {text} is a bucket"
             );
-            return Ok(Self::Bucket(Box::new(SourceBucket::open(text, options)?)));
+            return Ok(at(Place::Bucket(Box::new(SourceBucket::open(
+                text, options,
+            )?))));
         }
         ensure!(
             options.source_profile.is_none(),
             "the options --source-* are for a bucket; write it as s3://BUCKET"
         );
-        Folder::open(Path::new(text), options).map(Self::Folder)
+        Folder::open(Path::new(text), options)
+            .map(Place::Folder)
+            .map(at)
     }
 
     pub(super) fn folder(&self) -> Option<&Path> {
-        match self {
-            Self::Folder(folder) => Some(&folder.path),
-            Self::Bucket(_) => None,
+        match &self.place {
+            Place::Folder(folder) => Some(&folder.path),
+            Place::Bucket(_) => None,
         }
     }
 
     pub(super) fn bucket(&self) -> Option<&SourceBucket> {
-        match self {
-            Self::Folder(_) => None,
-            Self::Bucket(bucket) => Some(bucket),
+        match &self.place {
+            Place::Folder(_) => None,
+            Place::Bucket(bucket) => Some(bucket),
         }
     }
 
     pub(super) fn describe(&self) -> String {
-        match self {
-            Self::Folder(folder) => format!("the folder {}", folder.path.display()),
-            Self::Bucket(bucket) => bucket.describe(),
+        match &self.place {
+            Place::Folder(folder) => format!("the folder {}", folder.path.display()),
+            Place::Bucket(bucket) => bucket.describe(),
         }
     }
 
@@ -222,24 +238,28 @@ impl Source {
         unknown: &mut dyn FnMut(String, String) -> Result<()>,
     ) -> Result<u128> {
         let mut digest = 0_u128;
+        findings.excuse(&self.exclusions);
         let mut each = |file: SourceFile| {
+            if self.exclusions.has(&file.name) {
+                return findings.add(Kind::Skipped, &file.name, EXCLUDED);
+            }
             let hash =
                 blake3::hash(format!("{} {} {}", file.length, file.revision, file.name).as_bytes());
             let start = hash.as_bytes().first_chunk().expect("a hash has 32 bytes");
             digest = digest.wrapping_add(u128::from_le_bytes(*start));
             each(file)
         };
-        match self {
-            Self::Folder(folder) => folder.walk(findings, &mut each, unknown)?,
-            Self::Bucket(bucket) => bucket.walk(findings, &mut each)?,
+        match &self.place {
+            Place::Folder(folder) => folder.walk(findings, &mut each, unknown)?,
+            Place::Bucket(bucket) => bucket.walk(findings, &mut each)?,
         }
         Ok(digest)
     }
 
     fn read(&self, file: &SourceFile, range: Range<u64>, coding: Coding) -> Result<Piece> {
-        match self {
-            Self::Folder(folder) => folder.read(file, range),
-            Self::Bucket(bucket) => bucket.read(file, range, coding),
+        match &self.place {
+            Place::Folder(folder) => folder.read(file, range),
+            Place::Bucket(bucket) => bucket.read(file, range, coding),
         }
     }
 }
