@@ -21,8 +21,8 @@ impl Accounts {
     pub(super) async fn job_label(
         &self,
         key: String,
-        first: Label,
-    ) -> Result<Label, MetadataError> {
+        first: Option<Label>,
+    ) -> Result<Option<Label>, MetadataError> {
         loop {
             let asked = key.clone();
             let found = self.core.read(move |store| {
@@ -35,11 +35,12 @@ impl Accounts {
             let label = match found.await? {
                 (..feature_level::LASTING_JOBS, ..) => return Ok(first),
                 (_, now_ms, Some(row)) if row.until_ms > now_ms.saturating_add(IDLE_MS) => {
-                    return Ok(row.label);
+                    return Ok(Some(row.label));
                 }
-                (_, now_ms, Some(row)) if row.until_ms > now_ms => row.label,
+                (_, now_ms, Some(row)) if row.until_ms > now_ms => Some(row.label),
                 _ => first.clone(),
             };
+            let Some(label) = label else { return Ok(None) };
             let (key, lasts_ms) = (key.clone(), IDLE_MS + DAY_MS);
             self.core
                 .propose(cluster(ClusterCommand::KeepJobLabel {

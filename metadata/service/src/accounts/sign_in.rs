@@ -104,11 +104,12 @@ impl Accounts {
                 (request.role, label.transpose().map_err(|_| no_rule())?)
             }
         };
-        let is_wanted = |rule: &MappingRule| {
-            role.as_ref().is_none_or(|role| *role == rule.role)
-                && up_to.is_none_or(|own| own.dominates(&rule.label))
-        };
+        let is_wanted = |rule: &MappingRule| role.as_ref().is_none_or(|role| *role == rule.role);
+        let is_served = |label: &Label| up_to.is_none_or(|own| own.dominates(label));
         let mut rules = self.usable_rules(&proven, is_wanted).await?;
+        let first_of_all = rules.first().map(|(rule, _)| rule.label.clone());
+        rules.retain(|(rule, _)| is_served(&rule.label));
+        let first = rules.first().map(|(rule, _)| rule.label.clone());
         let label = match (
             label,
             request
@@ -133,16 +134,18 @@ impl Accounts {
                     .filter(|first| named.all(|other| other == *first));
                 first.ok_or_else(no_rule)?.clone()
             }
-            (None, None) => {
-                let first = rules.first().ok_or_else(no_rule)?.0.label.clone();
-                match is_of_job {
-                    true => {
-                        self.job_label(JobLabelRow::key(&identity, role.as_deref(), up_to), first)
-                            .await?
-                    }
-                    false => first,
+            (None, None) if is_of_job => {
+                let key = |gateway| JobLabelRow::key(&identity, role.as_deref(), gateway);
+                match self.job_label(key(None), first_of_all).await? {
+                    Some(kept) if is_served(&kept) => kept,
+                    // Whoever turns to a lower gateway has asked for a lower label.
+                    _ => self
+                        .job_label(key(up_to), first)
+                        .await?
+                        .ok_or_else(no_rule)?,
                 }
             }
+            (None, None) => first.ok_or_else(no_rule)?,
         };
         let at = rules.iter().position(|(rule, _)| rule.label == label);
         let (rule, role_row) = rules.remove(at.ok_or_else(no_rule)?);

@@ -289,7 +289,7 @@ impl Accounts {
         id: String,
         session: SealedSession,
     ) -> Result<Option<SessionCredential>, MetadataError> {
-        let (session, found) = self
+        let (mut session, found) = self
             .core
             .read(move |store| {
                 let found = holder(store, &session)?;
@@ -299,6 +299,18 @@ impl Accounts {
         let Some((user, policies)) = found else {
             return Ok(None);
         };
+        // Sessions from before level 10 do not name their person.
+        if let (Some(claims), Some(Grant { admission, .. })) =
+            (&mut session.claims, session.grant.clone())
+        {
+            claims
+                .person
+                .get_or_insert(messages::roles::DirectoryPerson {
+                    directory: admission.directory,
+                    name: admission.person,
+                    higher_labels: Vec::new(),
+                });
+        }
         let open = |policy| self.open_policy(policy).map(PolicyDocument);
         let policies = policies.iter().map(open).collect::<Result<_, _>>()?;
         let key = AccessKeyInfo {
