@@ -39,6 +39,14 @@ pub struct CopyPage {
     pub versions: Vec<(CopiedObject, VersionId)>,
 }
 
+/// A part of the search for equal objects.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EqualPage {
+    /// Each is a record with one version. The records themselves and their copies are among them.
+    pub objects: Vec<crate::destruction::DestructionTarget>,
+    pub next: Option<CopyPosition>,
+}
+
 /// An object with a copy. The record of a copy has only a digest of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CopiedObject {

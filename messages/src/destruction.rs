@@ -4,7 +4,7 @@
 //! key. A destruction replaces that key and has every metadata server erase the old one. It takes two operators and a
 //! waiting time. Operators can name what is deleted first.
 
-use super::copies::{CopyHolder, CopyPage, CopyPosition};
+use super::copies::{CopyHolder, CopyPage, CopyPosition, EqualPage};
 use super::metadata::WallTime;
 use super::records::{RecordVersion, TargetFinding};
 use super::recovery::RecoveryKeyId;
@@ -321,6 +321,9 @@ service! {
         /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn find_copies(target: DestructionTarget, from: Option<CopyPosition>) -> CopyPage;
+        /// Searches the tenants of some records for objects with the same bytes, from a position on.
+        #[call(Idempotent, by: Operator, audit: Read, scope: none)]
+        fn find_equal(records: Vec<DestructionTarget>, from: Option<CopyPosition>) -> EqualPage;
         /// Searches a bucket for the key of a copy, from a position on. Needs feature level 8.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn name_copy(copy: CopiedObject, like: ObjectKey, from: Option<ObjectKey>) -> KeySearch;

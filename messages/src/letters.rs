@@ -7,7 +7,7 @@
 //!
 //! A letter has everything that is pending, so letters may be lost or repeated.
 
-use super::metadata::RecordIdentity;
+use super::metadata::{RecordIdentity, WallTime};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use types::id::{BucketId, ErasureRequestId};
@@ -38,6 +38,9 @@ pub struct ErasureMail {
     pub sources: Vec<BucketId>,
     /// As many as fit. Other letters have the others.
     pub requests: Vec<ErasureRequest>,
+    /// Those with [`ErasureRequest::before`]. A site that does not know it would answer them wrongly.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub requests_by_date: Vec<ErasureRequest>,
     /// All requests that have no answer yet. `None`: they are too many to list.
     pub open: Option<Vec<ErasureRequestId>>,
     pub answers: Vec<(ErasureRequestId, ErasureAnswer)>,
@@ -49,10 +52,16 @@ pub struct ErasureRequest {
     pub key: ObjectKey,
     pub member: Option<String>,
     pub record: RecordIdentity,
-    /// The number of the destruction at the site that asks.
+    /// The number of the destruction at the site that asks. 0: it only passes a request on.
     pub destruction: u64,
     /// The last transfer to the reader that had no receipt then. It may still bring the record. 0: there was none.
     pub under_way: u64,
+    /// The sites that it came through before its writer.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub via: Vec<types::ClusterId>,
+    /// `record` is not known any more, so it is for all that the key has got before this time.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub before: Option<WallTime>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -69,7 +78,7 @@ impl fmt::Display for ErasureAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Followed(number) => write!(f, "has followed, with its destruction {number}"),
-            Self::Declined => f.write_str("has DECLINED"),
+            Self::Declined => f.write_str("has DECLINED, or a site beyond it has"),
             Self::NotHeld => f.write_str("does not have the object"),
         }
     }

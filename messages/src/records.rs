@@ -11,6 +11,9 @@ use types::name::BucketName;
 /// Most object versions that the records of one destruction name. Their copies do not count.
 pub const MAX_RECORD_VERSIONS: usize = 1000;
 
+/// Stands for what other sites have under a key that has nothing here any more.
+pub const ELSEWHERE: VersionId = VersionId::new([0; 16]);
+
 /// A content that a key has, or has had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordVersion {
@@ -60,7 +63,7 @@ pub struct TargetFinding {
 #[serde(rename_all = "snake_case")]
 pub enum TargetOutcome {
     Erased,
-    /// No version of the shard had the member, so nothing was erased.
+    /// No version of the shard had the member, or the record is only [`ELSEWHERE`], so nothing was erased.
     NotFound,
     Outstanding,
 }

@@ -14,7 +14,7 @@ pub const EXACT_ERASURE_LEVEL: u32 = 9;
 pub const FILLER_NAME: &str = "__erased__";
 
 /// A record, by what is the same for its object at every site. Version ids are not.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordIdentity {
     pub length: u64,
     /// From before any member was erased.
@@ -121,6 +121,8 @@ pub enum ErasureObstacle {
     ClientKey,
     #[error("a link gives the member's bytes a second name; erase both members in one destruction")]
     Linked,
+    #[error("it is equal to the record, and its erasure was not approved")]
+    NotApproved,
 }
 
 /// A key under which something is about to be stored.

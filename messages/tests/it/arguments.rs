@@ -205,6 +205,7 @@ fn transfer_calls(line: &Line) {
     send(line.leave_out(BUCKET, 7, vec![left_out]));
     send(line.open_older_import(BUCKET, "signed lines".into()));
     send(line.recall_state(BUCKET, WallTime(1_700_000_000_000)));
+    send(line.find_equal(Vec::new(), None));
     send(line.record_versions(BUCKET, key(), vec![clean]));
 }
 

@@ -221,6 +221,8 @@ pub const MOVED_SERVERS: u32 = 10;
 pub const TEMPORARY_FALLBACK: u32 = 10;
 /// Jobs keep their labels, and logins outlive destructions.
 pub const LASTING_JOBS: u32 = 10;
+/// Receipts name equal objects, and sites are asked for keys that are gone here.
+pub const WIDE_ERASURES: u32 = 10;
 
 /// The level of the cluster half.
 ///

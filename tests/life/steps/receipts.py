@@ -11,15 +11,17 @@ from ..model import Destruction
 
 RULE = "destroyed means unreadable"
 # The obstacles that a life can cause.
-OBSTACLES = {"linked", "locked", "client_key", "no_tar"}
+OBSTACLES = {"linked", "locked", "client_key", "no_tar", "not_approved"}
 
 
 def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict[str, Any]) -> None:
     """No name yields what was destroyed. Only an erasure takes the copies, too."""
     member, (finding,) = destruction.member, receipt["findings"]
-    if finding["outcome"] == "outstanding":
+    obstacles = {it["obstacle"] for it in finding.get("remaining", ())}
+    # Equal objects excuse nothing that was approved.
+    if finding["outcome"] == "outstanding" and obstacles != {"not_approved"}:
         life.lost |= destruction.contents
-        if not {it["obstacle"] for it in finding["remaining"]} <= OBSTACLES:
+        if not obstacles <= OBSTACLES:
             life.report(Promise.ENDS, "an erasure takes what it can", str(finding))
         return
     if member and member not in contents.MEMBERS and finding["outcome"] != "not_found":
@@ -28,6 +30,11 @@ def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict
     for place, body in remains(life, site, destruction, survivors):
         if not member or contents.member_mark(contents.number_in(body), member) in body:
             life.report(Promise.TRUE, RULE, f"--{destruction.kind}: {place} is readable")
+    if destruction.kind == "erase" and finding["outcome"] == "erased":
+        for bucket, name, entry in life.halls[site].entries():
+            is_equal = entry.body and entry.number in destruction.named.values()
+            if is_equal and entry.write in destruction.left and not bucket.is_mirror:
+                life.report(Promise.TRUE, RULE, f"{bucket.describe(name)} is equal, and not named")
 
 
 def note_what_is_left(life: Life, site: str, destruction: Destruction) -> None:

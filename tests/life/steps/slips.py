@@ -35,5 +35,7 @@ def give_wrong_name(life: Life, bucket: Bucket, what: str) -> None:
     answer = life.sites[bucket.site].run(
         WRONG_NAMES[what].format(bucket=bucket), level=bucket.level
     )
-    if answer.ok:
+    # Another site may have a key of which this one knows nothing any more.
+    is_elsewhere = len(life.sites) > 1 and "other sites only" in answer.text
+    if answer.ok and not is_elsewhere:
         life.report(Promise.TRUE, "a wrong name is refused", answer.text)

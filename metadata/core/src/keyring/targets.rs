@@ -17,6 +17,15 @@ pub struct DestroyedTarget {
     pub copies: Vec<CopyHolder>,
     /// Whether these are all that are recorded.
     pub is_complete: bool,
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub equal: EqualVersions,
+}
+
+/// The object versions that had the bytes of a record after its erasure.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EqualVersions {
+    pub count: u64,
+    pub first: Vec<messages::records::RemainingVersion>,
 }
 
 impl Keyring {

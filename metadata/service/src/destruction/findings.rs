@@ -1,19 +1,25 @@
 //! Checks the records that operators name, and says what became of each target of a destruction.
 
 use super::Destructions;
+use crate::transfers::outgoing_requests::counterparts;
 use messages::copies::CopyHolder;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{FILLER_NAME, MetadataError};
-use messages::records::{MAX_RECORD_VERSIONS, TargetFinding, TargetOutcome};
+use messages::records::{
+    ELSEWHERE, MAX_RECORD_VERSIONS, RecordState, RecordVersion, TargetFinding, TargetOutcome,
+};
+use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::feature_level;
 use metadata_state::queries::deletion_plan;
+use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::queue::{Queued, due_erasure, ready};
 use metadata_state::queries::erasure::record_versions::record_versions;
 use metadata_state::reply::TransferRefusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DESTRUCTIONS, ERASURE_OUTCOMES, OutcomeRow, TableKey};
 use std::collections::BTreeSet;
-use types::id::BucketId;
+use types::id::{BucketId, VersionId};
+use types::name::ObjectKey;
 
 impl Destructions {
     /// Refuses a record whose key has never had one of its versions: nothing would be erased, and it would count as done.
@@ -52,16 +58,41 @@ impl Destructions {
         if !(1..=MAX_RECORD_VERSIONS).contains(&versions.len()) {
             return Err(TransferRefusal::Inexact.into());
         }
-        let unknown = self.core.read(move |store| {
-            let known = record_versions(store, &(bucket, key), &versions)?;
-            Ok(versions
-                .into_iter()
-                .find(|id| known.iter().all(|it| it.version != *id)))
-        });
-        match unknown.await? {
+        let known = self.record_versions(bucket, key, versions.clone()).await?;
+        match versions
+            .iter()
+            .find(|id| known.iter().all(|it| it.version != **id))
+        {
             Some(id) => malformed(format!("the object has no version {id}")),
             None => Ok(()),
         }
+    }
+
+    /// As the call with this name.
+    pub(crate) async fn record_versions(
+        &self,
+        bucket: BucketId,
+        key: ObjectKey,
+        only: Vec<VersionId>,
+    ) -> Result<Vec<RecordVersion>, MetadataError> {
+        self.core
+            .read(move |store| {
+                let object = (bucket, key);
+                let mut known = record_versions(store, &object, &only)?;
+                if feature_level::of_namespace(store)? >= feature_level::WIDE_ERASURES
+                    && heads_of(store, &object).next().transpose()?.is_none()
+                    && !counterparts(store, bucket, Some(&object.1))?.is_empty()
+                {
+                    known.push(RecordVersion {
+                        version: ELSEWHERE,
+                        state: RecordState::Gone {
+                            successors: Vec::new(),
+                        },
+                    });
+                }
+                Ok(known)
+            })
+            .await
     }
 
     /// Of the targets whose deletion has ended. Nothing is known about a record from below feature level 9.
@@ -70,14 +101,14 @@ impl Destructions {
         number: u64,
         targets: &[DestructionTarget],
     ) -> Result<Vec<TargetFinding>, MetadataError> {
-        let targets = targets.to_vec();
+        let (targets, sealed) = (targets.to_vec(), self.core.sealed_targets(number).await?);
         self.core
             .read(move |store| {
                 let row = DESTRUCTIONS.get(store, &number)?;
                 let ended = row.map_or(0, |row| row.begun.map_or(row.gone, |_| u32::MAX));
                 let found = (0..ended)
                     .zip(targets)
-                    .map(|(index, it)| finding(store, (number, index), it));
+                    .map(|(index, it)| finding(store, (number, index), it, &sealed));
                 found.filter_map(Result::transpose).collect()
             })
             .await
@@ -87,17 +118,22 @@ impl Destructions {
     pub(crate) async fn buckets_of_records(
         &self,
         number: u64,
+        findings: &[TargetFinding],
     ) -> Result<(Vec<BucketId>, Vec<CopyHolder>), MetadataError> {
+        let mut had: Vec<_> = findings
+            .iter()
+            .flat_map(|it| &it.remaining)
+            .map(|it| it.bucket)
+            .collect();
         self.core
             .read(move |store| {
-                let (mut had, mut holders) = (Vec::new(), Vec::new());
+                let mut holders = Vec::new();
+                for &id in &had {
+                    let name = BUCKETS.get(store, &id)?.map(|row| row.bucket.name);
+                    holders.extend(name.map(|name| CopyHolder { name, id }));
+                }
                 for row in ERASURE_OUTCOMES.scan(store, &number.bytes()) {
-                    let outcome = row?.1;
-                    had.extend(outcome.buckets);
-                    for id in outcome.first_remaining.iter().map(|it| it.bucket) {
-                        let name = BUCKETS.get(store, &id)?.map(|row| row.bucket.name);
-                        holders.extend(name.map(|name| CopyHolder { name, id }));
-                    }
+                    had.extend(row?.1.buckets);
                 }
                 Ok((had, holders))
             })
@@ -133,15 +169,24 @@ fn finding(
     store: &Store,
     at: (u64, u32),
     target: DestructionTarget,
+    sealed: &[DestroyedTarget],
 ) -> Result<Option<TargetFinding>, StoreError> {
     let (outcome, counts) = match &target {
         DestructionTarget::Record { member, .. } => {
-            let Some(counts) = ERASURE_OUTCOMES.get(store, &at)?.filter(|it| it.is_final) else {
+            let Some(mut counts) = ERASURE_OUTCOMES.get(store, &at)?.filter(|it| it.is_final)
+            else {
                 return Ok(None);
             };
+            if let Some(DestroyedTarget { equal, .. }) =
+                sealed.iter().find(|it| it.target == target)
+            {
+                counts.remaining += equal.count;
+                counts.first_remaining.extend(&equal.first);
+            }
             let outcome = match (counts.remaining, counts.erased, member) {
                 (1.., ..) => TargetOutcome::Outstanding,
                 (0, 0, Some(_)) => TargetOutcome::NotFound,
+                _ if target.versions() == [ELSEWHERE] => TargetOutcome::NotFound,
                 _ => TargetOutcome::Erased,
             };
             (outcome, counts)

@@ -1,5 +1,6 @@
 //! Destructions, and erasures of single records. `steps.rs` has their course.
 
+mod equals;
 mod erasure;
 pub(crate) mod findings;
 pub(crate) mod replacement;

@@ -75,7 +75,9 @@ impl Job<Destructions> for Destruction {
         destructions: &Arc<Destructions>,
         turn: &Turn,
     ) -> Result<Outcome, Failure> {
-        let Some(step) = destructions.core.read(due_step).await? else {
+        let step = destructions.core.read(due_step).await?;
+        destructions.note_targets(&mut self.0).await?;
+        let Some(step) = step else {
             return Ok(Outcome::Idle);
         };
         match step {
@@ -123,6 +125,7 @@ impl Job<Destructions> for Destruction {
 impl Destructions {
     async fn begin_destruction_of_keys(&self, number: u64) -> Result<(), MetadataError> {
         self.transfers.release_requests().await?;
+        self.transfers.forget_sought().await?;
         // With nothing left to delete, this takes names out of stored answers.
         self.core
             .propose(Command::DeleteTarget(DeleteTarget { number }))

@@ -5,6 +5,7 @@
 //! other targets are searched afterwards, when nobody can copy them any more.
 
 use super::Destructions;
+use super::equals::EqualSearch;
 use super::erasure::KeyWalk;
 use crate::walker::Walker;
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use metadata_state::command::{Command, DeleteTarget, DestructionCommand, Namespa
 use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, dead_records};
 use metadata_state::queries::deletion_plan;
+use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, DestructionRow, SEALED_TARGETS};
 use std::sync::Arc;
@@ -38,9 +40,29 @@ pub(super) struct UnsealedTarget {
 pub(crate) struct TargetSearch {
     copies: Option<((u64, u32), CopySearch)>,
     keys: Walker<KeyWalk>,
+    /// The destruction whose versions are noted for the next search.
+    noted: Option<u64>,
+    equals: EqualSearch,
 }
 
 impl Destructions {
+    /// Notes the versions of a new destruction, or forgets those of a cancelled one.
+    pub(super) async fn note_targets(&self, state: &mut TargetSearch) -> Result<(), MetadataError> {
+        match self.core.read(open_destruction).await?.map(|it| it.0) {
+            open if open == state.noted => {}
+            None => {
+                self.transfers.forget_sought().await?;
+                state.noted = None;
+            }
+            open if self.note_sought().await? => {
+                self.transfers.hold_requests().await?;
+                state.noted = open;
+            }
+            Some(_) => {}
+        }
+        Ok(())
+    }
+
     /// Deletes what the operators have named, for a while.
     pub(super) async fn delete_targets(
         &self,
@@ -82,6 +104,15 @@ impl Destructions {
             is_searchable,
         } in targets
         {
+            let is_exact = is_searchable && !target.versions().is_empty();
+            if is_exact
+                && !self
+                    .search_equals(at.0, &mut state.equals, deadline)
+                    .await?
+            {
+                return Ok(());
+            }
+            let equal = state.equals.found.get(&at.1).filter(|_| is_exact).cloned();
             let search = match state.copies.take().filter(|(of, _)| *of == at) {
                 Some((_, search)) => search,
                 // An erasure has followed the copies itself.
@@ -100,6 +131,7 @@ impl Destructions {
                 target,
                 copies,
                 is_complete,
+                equal: equal.unwrap_or_default(),
             };
             self.core.note_level().await?;
             let seal = DestructionCommand::SealTarget {

@@ -5,7 +5,7 @@ use super::destruction::metadata_nodes;
 use crate::destruction::findings::waiting_objects;
 use crate::keys::reseal_walk::resealing_walks;
 use messages::copies::{
-    CopiedObject, CopyHolder, CopyPage, CopyPosition, KeySearch, UNKNOWN_COPIES,
+    CopiedObject, CopyHolder, CopyPage, CopyPosition, EqualPage, KeySearch, UNKNOWN_COPIES,
 };
 use messages::destruction::{
     DeletionPlan, Destruction, DestructionReceipt, DestructionRequest, DestructionStage,
@@ -18,7 +18,6 @@ use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::DestructionCommand;
 use metadata_state::queries::copies::CopySearch;
-use metadata_state::queries::erasure::record_versions::record_versions;
 use metadata_state::queries::ring_seals::{
     is_ready_to_erase, old_accounts, old_bucket_keys, old_named_keys,
 };
@@ -77,7 +76,8 @@ impl CallingOperator {
                     "two operators want what was deleted to be destroyed"
                 );
                 // The leader's rounds repeat this.
-                if let Err(error) = self.server().transfers.hold_requests().await {
+                let held = self.server().transfers.hold_requests().await;
+                if let Err(error) = held.and(self.server().destructions.note_sought().await) {
                     tracing::warn!(%error, "noting the approved object versions failed");
                 }
                 Ok(DestructionRequest::Approved)
@@ -143,6 +143,17 @@ impl CallingOperator {
         })
     }
 
+    async fn find_equal(
+        &self,
+        records: Vec<DestructionTarget>,
+        from: Option<CopyPosition>,
+    ) -> Result<EqualPage, MetadataError> {
+        self.server()
+            .destructions
+            .find_equal(records, from, Instant::now() + COUNTING)
+            .await
+    }
+
     async fn name_copy(
         &self,
         copy: CopiedObject,
@@ -160,8 +171,10 @@ impl CallingOperator {
         key: ObjectKey,
         only: Vec<VersionId>,
     ) -> Result<Vec<RecordVersion>, MetadataError> {
-        let read = move |store: &Store| record_versions(store, &(bucket, key), &only);
-        self.server().read(read).await
+        self.server()
+            .destructions
+            .record_versions(bucket, key, only)
+            .await
     }
 
     async fn destructions(&self) -> Result<Vec<Destruction>, MetadataError> {
@@ -247,7 +260,7 @@ impl CallingOperator {
         let (had, holders) = self
             .server()
             .destructions
-            .buckets_of_records(number)
+            .buckets_of_records(number, &findings)
             .await?;
         copies.extend(
             holders

@@ -7,6 +7,7 @@ use super::Transfers;
 use super::outgoing_requests::Subject;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{MetadataError, RecordIdentity};
+use messages::records::ELSEWHERE;
 use metadata_state::queries::erasure::queue::due_erasure;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::queries::versions::find_object;
@@ -18,7 +19,7 @@ use types::name::ObjectKey;
 /// An object version whose erasure operators have approved.
 #[derive(Clone)]
 pub(crate) struct ApprovedVersion {
-    at: (u64, u32),
+    pub(crate) at: (u64, u32),
     pub(crate) object: (BucketId, ObjectKey),
     member: Option<String>,
     pub(crate) version: VersionId,
@@ -32,14 +33,15 @@ impl Transfers {
             let head = self
                 .core
                 .read(move |store| find_object(store, &object, version));
-            let Some(head) = head.await?.filter(|head| !head.is_note()) else {
-                continue;
-            };
             let (bucket, key) = it.object;
-            let attributes = match self.objects.attributes(bucket, &key, &head).await {
-                // The other versions still need their notes.
-                Err(MetadataError::RowDamaged) => continue,
-                attributes => attributes?,
+            let record = match head.await?.filter(|head| !head.is_note()) {
+                Some(head) => match self.objects.attributes(bucket, &key, &head).await {
+                    // The other versions still need their notes.
+                    Err(MetadataError::RowDamaged) => continue,
+                    attributes => RecordIdentity::of(head.length.get(), &attributes?, Vec::new()),
+                },
+                None if version == ELSEWHERE => RecordIdentity::default(),
+                None => continue,
             };
             let subject = Subject {
                 at: it.at,
@@ -47,7 +49,7 @@ impl Transfers {
                 key,
                 member: it.member,
                 version,
-                record: RecordIdentity::of(head.length.get(), &attributes, Vec::new()),
+                record,
             };
             self.add_site_secret(&row_name(it.at, version), &subject)
                 .await?;
@@ -62,6 +64,17 @@ impl Transfers {
         version: VersionId,
     ) -> Result<(), MetadataError> {
         self.remove_site_secret(&row_name(at, version)).await
+    }
+
+    /// Also what cancelled destructions have left, so that no ETag outlives the ring key.
+    pub(crate) async fn forget_sought(&self) -> Result<(), MetadataError> {
+        for (name, ..) in self
+            .site_secrets::<serde::de::IgnoredAny>(SiteSecret::SOUGHT.to_owned())
+            .await?
+        {
+            self.remove_site_secret(&name).await?;
+        }
+        Ok(())
     }
 
     /// `None`: it has no note yet, or no longer.
@@ -125,7 +138,9 @@ fn unheld(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
     }
     let due = due_erasure(store)?.map(|due| due.at);
     for it in approved_versions(store)? {
-        if Some(it.at) != due && !SITE_SECRETS.contains(store, &row_name(it.at, it.version))? {
+        if (Some(it.at) != due || it.version == ELSEWHERE)
+            && !SITE_SECRETS.contains(store, &row_name(it.at, it.version))?
+        {
             all.push(it);
         }
     }
@@ -133,7 +148,7 @@ fn unheld(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
 }
 
 /// Those of the records whose erasure has not ended.
-pub(super) fn approved_versions(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
+pub(crate) fn approved_versions(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
     let mut all = Vec::new();
     let Some((number, row)) = open_destruction(store)? else {
         return Ok(all);

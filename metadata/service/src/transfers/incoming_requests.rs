@@ -31,7 +31,7 @@ pub(super) struct IncomingRequest {
     /// The last destruction here that was done when the request came.
     after: u64,
     /// The versions that had the record then. Their copies may outlast them.
-    versions: Vec<VersionId>,
+    pub(super) versions: Vec<VersionId>,
 }
 
 enum RequestState {
@@ -39,7 +39,8 @@ enum RequestState {
     Open(Vec<VersionId>),
     /// A destruction or a transfer is under way.
     Undecided,
-    Answered(ErasureAnswer),
+    /// The key does not have the record, perhaps since this erasure.
+    Gone(Option<(u64, u32)>),
 }
 
 impl Transfers {
@@ -64,16 +65,18 @@ impl Transfers {
         if self.site_secret(&name).await?.is_some() {
             return Ok(());
         }
+        let mut versions = Vec::from_iter(
+            self.versions_with(bucket, &request)
+                .await?
+                .into_iter()
+                .map(|it| it.0),
+        );
+        versions.extend(self.gone_versions_with(bucket, &request).await?);
         let incoming = IncomingRequest {
             from,
             id: request.id,
             signed,
-            versions: self
-                .versions_with(bucket, &request)
-                .await?
-                .into_iter()
-                .map(|it| it.0)
-                .collect(),
+            versions,
             after: self.last_ended_destruction().await?,
             request: Some(request),
             answer: None,
@@ -91,7 +94,10 @@ impl Transfers {
         let (mut all, mut named) = (Vec::new(), None);
         for (name, was, mut incoming) in self.incoming_requests(bucket).await? {
             let answer = match self.state_of(bucket, &incoming, &mut named).await? {
-                Some(RequestState::Answered(answer)) => Some(answer),
+                Some(RequestState::Gone(at)) => self
+                    .answer_for_all(bucket, &incoming, at)
+                    .await?
+                    .or(is_declined.then_some(ErasureAnswer::Declined)),
                 Some(RequestState::Open(_)) if is_declined => Some(ErasureAnswer::Declined),
                 _ => None,
             };
@@ -198,8 +204,7 @@ impl Transfers {
             _ if !versions.is_empty() => RequestState::Open(versions),
             // The record may still arrive.
             _ if is_receiving => RequestState::Undecided,
-            Some((number, _)) => RequestState::Answered(ErasureAnswer::Followed(number)),
-            None => RequestState::Answered(ErasureAnswer::NotHeld),
+            at => RequestState::Gone(at),
         }))
     }
 
@@ -210,8 +215,10 @@ impl Transfers {
         request: &ErasureRequest,
     ) -> Result<Vec<(VersionId, Option<u64>)>, MetadataError> {
         let (object, length) = ((bucket, request.key.clone()), request.record.length);
+        let before = request.before;
         let of_length = move |store: &Store| -> Result<Vec<HeadRow>, StoreError> {
-            let is_other = |head: &HeadRow| head.length.get() != length || head.is_note();
+            let is_other =
+                |head: &HeadRow| before.is_none() && head.length.get() != length || head.is_note();
             heads_of(store, &object)
                 .filter(|head| !head.as_ref().is_ok_and(is_other))
                 .collect()
@@ -219,7 +226,12 @@ impl Transfers {
         let mut versions = Vec::new();
         for head in self.core.read(of_length).await? {
             let attributes = self.objects.attributes(bucket, &request.key, &head).await?;
-            versions.extend(request.record.is_in(length, &attributes).then_some((
+            let has_it = match before {
+                // A rewritten shard has lost its first date.
+                Some(before) => head.modified < before || attributes.erased.is_some(),
+                None => request.record.is_in(length, &attributes),
+            };
+            versions.extend(has_it.then_some((
                 head.version,
                 attributes.erased.as_ref().map(|it| it.destruction),
             )));

@@ -61,9 +61,12 @@ impl Transfers {
         is_wanted: bool,
     ) -> Result<Option<String>, MetadataError> {
         let mail = self.mail_for(bucket, site).await?;
-        let Some(mail) =
-            mail.filter(|it| is_wanted || !it.requests.is_empty() || !it.answers.is_empty())
-        else {
+        let Some(mail) = mail.filter(|it| {
+            is_wanted
+                || !it.requests.is_empty()
+                || !it.requests_by_date.is_empty()
+                || !it.answers.is_empty()
+        }) else {
             return Ok(None);
         };
         let (id, key) = (TransferId::new(random()), OutsideKey::new(random()));
@@ -121,6 +124,8 @@ impl Transfers {
             return Ok(None);
         }
         let to = site.identity.cluster;
+        // First, because it passes requests on.
+        let incoming = self.answer_requests(bucket, false).await?.into_iter();
         let outgoing = self.outgoing_requests(Some(bucket)).await?.into_iter();
         let mut requests: Vec<_> = outgoing
             .filter(|it| it.to == to)
@@ -137,11 +142,11 @@ impl Transfers {
             room = left.unwrap_or(0);
             left.is_some()
         });
-        let incoming = self.answer_requests(bucket, false).await?.into_iter();
         let answers = incoming.filter_map(|it| (it.from == to).then_some((it.id, it.answer?)));
         let mut answers: Vec<_> = answers.collect();
         shuffle_start(&mut answers);
         answers.truncate(MAX_LISTED);
+        let (requests, requests_by_date) = requests.into_iter().partition(|it| it.before.is_none());
         Ok(Some(ErasureMail {
             bucket,
             sources: self
@@ -149,6 +154,7 @@ impl Transfers {
                 .read(move |store| sources(store, bucket, to))
                 .await?,
             requests,
+            requests_by_date,
             open,
             answers,
         }))
@@ -161,7 +167,15 @@ impl Transfers {
         (from, signed): (ClusterId, u64),
         mail: ErasureMail,
     ) -> Result<(), MetadataError> {
-        for request in mail.requests {
+        // Below that level, a server of this cluster may not know them either.
+        let reads_dates =
+            self.core.read_few(feature_level::of_namespace).await? >= feature_level::WIDE_ERASURES;
+        let by_date = if reads_dates {
+            mail.requests_by_date
+        } else {
+            Vec::new()
+        };
+        for request in [mail.requests, by_date].concat() {
             self.note_request(bucket, from, signed, request).await?;
         }
         for outgoing in self.outgoing_requests(Some(bucket)).await? {

@@ -9,6 +9,7 @@
 //! | `state.rs` | what a bucket has sent and received; a mirror's earlier states |
 //! | `letters.rs` | carries requests to erase, and their answers |
 //! | `outgoing_requests.rs`, `incoming_requests.rs` | keep those requests |
+//! | `onward_requests.rs` | answers them for forks and further sites |
 //! | `held_requests.rs` | remembers what to ask for while an erasure waits |
 //! | `erasures.rs` | the requests of sites below feature level 9 |
 //! | `key_histories.rs` | what a bucket remembers about keys, for imports and transfers |
@@ -17,12 +18,13 @@
 mod choice;
 mod erasures;
 mod exports;
-mod held_requests;
+pub(crate) mod held_requests;
 mod imports;
 mod incoming_requests;
 mod key_histories;
 mod letters;
-mod outgoing_requests;
+mod onward_requests;
+pub(crate) mod outgoing_requests;
 mod sites;
 mod state;
 mod upkeep;
@@ -127,7 +129,7 @@ impl Transfers {
     }
 
     /// The rows whose names begin with `prefix`: each name, sealed value and content.
-    async fn site_secrets<T: DeserializeOwned>(
+    pub(crate) async fn site_secrets<T: DeserializeOwned>(
         &self,
         prefix: String,
     ) -> Result<Vec<(String, Bytes, T)>, MetadataError> {
@@ -149,7 +151,7 @@ impl Transfers {
     }
 
     /// Leaves a row that exists as it is.
-    async fn add_site_secret(
+    pub(crate) async fn add_site_secret(
         &self,
         name: &str,
         content: &(impl Serialize + Sync),

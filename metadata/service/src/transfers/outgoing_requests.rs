@@ -7,13 +7,15 @@ use super::Transfers;
 use messages::destruction::DestructionTarget;
 use messages::letters::{ErasureAnswer, ErasureRequest};
 use messages::metadata::{MetadataError, RecordIdentity};
-use messages::records::{SiteFinding, TargetFinding};
+use messages::records::{ELSEWHERE, SiteFinding, TargetFinding};
 use messages::sites::OutstandingErasure;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::DueErasure;
 use metadata_state::queries::transfers::{exports_of, live_dataset};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, HeadRow, MIRRORS, RECEIVED, SITES, SiteSecret};
+use metadata_state::tables::{
+    BUCKETS, DESTRUCTIONS, HeadRow, MIRRORS, RECEIVED, SITES, SiteSecret,
+};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -45,10 +47,12 @@ pub(super) struct Subject {
 }
 
 #[derive(Serialize, Deserialize)]
-struct StoredAnswer {
-    index: u32,
+pub(super) struct StoredAnswer {
+    pub(super) index: u32,
+    #[serde(default)]
+    pub(super) from: Option<ClusterId>,
     /// Without an answer if the bucket was deleted first.
-    finding: SiteFinding,
+    pub(super) finding: SiteFinding,
 }
 
 impl Transfers {
@@ -87,34 +91,57 @@ impl Transfers {
             version,
             ..
         } = subject;
+        let destruction = self
+            .core
+            .read(move |store| DESTRUCTIONS.get(store, &at.0))
+            .await?;
+        let before = destruction
+            .map(|row| row.approved)
+            .filter(|_| version == ELSEWHERE);
         for (to, site) in self.sites_to_ask(&subject).await? {
-            let digest = Sha256::digest(codec::encode(&(version, at, to)));
-            let id = ErasureRequestId::new(*digest.first_chunk().expect("it has 32 bytes"));
-            let ledger = self
-                .core
-                .read(move |store| exports_of(store, bucket))
-                .await?;
-            let last = ledger.into_iter().rfind(|row| row.to == to);
-            let last = last.filter(|row| row.record.confirmed.is_none());
             let request = ErasureRequest {
-                id,
+                id: match before {
+                    // Other clusters have this version, too.
+                    Some(_) => request_id(&(self.core.cluster_id()?, before, at, to)),
+                    None => request_id(&(version, at, to)),
+                },
                 key: subject.key.clone(),
                 member: subject.member.clone(),
                 record: subject.record.clone(),
                 destruction: at.0,
-                under_way: last.map_or(0, |row| row.record.number),
+                under_way: 0,
+                via: Vec::new(),
+                before,
             };
-            let outgoing = OutgoingRequest {
+            self.store_request(bucket, at.1, (to, site), request)
+                .await?;
+        }
+        self.forget_held(at, version).await
+    }
+
+    pub(super) async fn store_request(
+        &self,
+        bucket: BucketId,
+        index: u32,
+        (to, site): (ClusterId, String),
+        mut request: ErasureRequest,
+    ) -> Result<(), MetadataError> {
+        let ledger = self.core.read(move |store| exports_of(store, bucket));
+        let last = ledger.await?.into_iter().rfind(|row| row.to == to);
+        let last = last.filter(|row| row.record.confirmed.is_none());
+        request.under_way = last.map_or(0, |row| row.record.number);
+        let name = SiteSecret::request(SiteSecret::OUTGOING, bucket.get(), request.id);
+        self.add_site_secret(
+            &name,
+            &OutgoingRequest {
                 to,
                 site,
                 bucket,
-                index: at.1,
+                index,
                 request,
-            };
-            let name = SiteSecret::request(SiteSecret::OUTGOING, bucket.get(), id);
-            self.add_site_secret(&name, &outgoing).await?;
-        }
-        self.forget_held(at, version).await
+            },
+        )
+        .await
     }
 
     /// Without those that have asked for it themselves.
@@ -134,8 +161,11 @@ impl Transfers {
             (&it.key, &it.member) == (&subject.key, &subject.member)
         });
         for (_, _, incoming) in self.incoming_requests(bucket).await? {
-            let theirs = incoming.request.filter(is_same).map(|it| it.record);
-            if theirs.is_some_and(|it| (it.length, &it.etag) == (own.length, &own.etag)) {
+            let is_for_it = |it: ErasureRequest| {
+                it.before.is_some() && incoming.versions.contains(&subject.version)
+                    || (it.record.length, &it.record.etag) == (own.length, &own.etag)
+            };
+            if incoming.request.filter(is_same).is_some_and(is_for_it) {
                 sites.remove(&incoming.from);
             }
         }
@@ -169,8 +199,15 @@ impl Transfers {
         }
         let finding = SiteFinding { site, answer };
         let name = SiteSecret::request(SiteSecret::ANSWERS, destruction, id);
-        self.add_site_secret(&name, &StoredAnswer { index, finding })
-            .await?;
+        self.add_site_secret(
+            &name,
+            &StoredAnswer {
+                index,
+                from: Some(outgoing.to),
+                finding,
+            },
+        )
+        .await?;
         let name = SiteSecret::request(SiteSecret::OUTGOING, outgoing.bucket.get(), id);
         self.remove_site_secret(&name).await
     }
@@ -208,6 +245,26 @@ impl Transfers {
             .await
     }
 
+    /// One for each request of a destruction, also for an open one.
+    pub(super) async fn answers_to(&self, number: u64) -> Result<Vec<StoredAnswer>, MetadataError> {
+        // In this order, a request that is answered meanwhile is not missed.
+        let open = self.outgoing_requests(None).await?.into_iter();
+        let open = open
+            .filter(|it| it.request.destruction == number)
+            .map(|it| StoredAnswer {
+                index: it.index,
+                from: Some(it.to),
+                finding: SiteFinding {
+                    site: it.site,
+                    answer: None,
+                },
+            });
+        let answered = self.site_secrets(SiteSecret::group(SiteSecret::ANSWERS, number));
+        Ok(open
+            .chain(answered.await?.into_iter().map(|it| it.2))
+            .collect())
+    }
+
     /// Adds to each finding what the other sites have answered by now.
     pub(crate) async fn add_sites(
         &self,
@@ -215,21 +272,7 @@ impl Transfers {
         targets: &[DestructionTarget],
         findings: &mut [TargetFinding],
     ) -> Result<(), MetadataError> {
-        // In this order, a request that is answered meanwhile is not missed.
-        let open = self.outgoing_requests(None).await?.into_iter();
-        let open = open
-            .filter(|it| it.request.destruction == number)
-            .map(|it| StoredAnswer {
-                index: it.index,
-                finding: SiteFinding {
-                    site: it.site,
-                    answer: None,
-                },
-            });
-        let answered = self.site_secrets(SiteSecret::group(SiteSecret::ANSWERS, number));
-        for StoredAnswer { index, finding } in
-            open.chain(answered.await?.into_iter().map(|it| it.2))
-        {
+        for StoredAnswer { index, finding, .. } in self.answers_to(number).await? {
             let target = targets.get(index as usize);
             if let Some(of) = findings.iter_mut().find(|it| Some(&it.target) == target)
                 && let Err(place) = of.sites.binary_search(&finding)
@@ -241,8 +284,13 @@ impl Transfers {
     }
 }
 
+pub(super) fn request_id(parts: &impl Serialize) -> ErasureRequestId {
+    let digest = Sha256::digest(codec::encode(parts));
+    ErasureRequestId::new(*digest.first_chunk().expect("it has 32 bytes"))
+}
+
 /// The sites to which a bucket was sent, or from which it came. With a key: only those that may know it.
-pub(super) fn counterparts(
+pub(crate) fn counterparts(
     store: &Store,
     bucket: BucketId,
     key: Option<&ObjectKey>,

@@ -247,7 +247,10 @@ fn is_inside(target: &DestructionTarget, object: &HashedObject, version: Version
 }
 
 /// Whether a bucket, a data set version or an unfinished upload has a version.
-pub(crate) fn is_alive(rows: &impl Rows, version: VersionId) -> Result<bool, StoreError> {
+///
+/// # Errors
+/// When the store is broken.
+pub fn is_alive(rows: &impl Rows, version: VersionId) -> Result<bool, StoreError> {
     let row = VERSION_IDS.get(rows, &version)?;
     Ok(row.is_some_and(|row| row.superseded.is_none() || row.kept > 0))
 }

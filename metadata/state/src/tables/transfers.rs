@@ -146,6 +146,8 @@ impl SiteSecret {
     pub const ERASURES: &str = "erasures/";
     /// The approved object versions of an erasure that waits, by destruction.
     pub const HELD: &str = "held/";
+    /// The same, until equal objects were searched.
+    pub const SOUGHT: &str = "sought/";
     /// Requests to other sites that have no answer, by bucket.
     pub const OUTGOING: &str = "outgoing/";
     /// Their answers, by destruction.

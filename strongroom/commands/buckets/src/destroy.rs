@@ -1,6 +1,6 @@
 //! `strongroom destroy`: destroys what was deleted, for good. Two operators run the same command.
 
-mod copies;
+pub(crate) mod copies;
 mod receipt;
 pub mod records;
 mod targets;
@@ -144,6 +144,14 @@ fn show_plan(cluster: &Cluster, after_ms: u64, selection: &Selection) -> Result<
     let (targets, chosen) = selection.find(cluster)?;
     let plans = plans(cluster, after_ms, &targets, &chosen)?;
     let copies = copies::find(cluster, &chosen.with_copies(&targets))?;
+    if targets.iter().any(DestructionTarget::is_record) {
+        for equal in records::equals_of(cluster, &targets, &chosen.with_copies(&targets))? {
+            let version = equal.versions()[0];
+            eprintln!(
+                "strongroom: {equal} has the same bytes in its version {version}. Unless you name it too, it stays, and the receipt calls it outstanding"
+            );
+        }
+    }
     eprintln!(
         "strongroom: afterwards no restore brings back anything that was deleted before the destruction \
          began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys"

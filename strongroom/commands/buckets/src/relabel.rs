@@ -1,16 +1,20 @@
 //! `strongroom bucket relabel`: gives a bucket another label.
 
+use crate::destroy::copies::find_one;
 use anyhow::Result;
+use cli::client::buckets::all_buckets;
 use cli::client::label_names::{LabelArg, names_at};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
 use messages::LabelNames;
 use messages::MetadataService;
+use messages::destruction::DestructionTarget;
 use messages::labels::{Relabel, Relabelled};
 use messages::metadata::Bucket;
 use serde_json::json;
 use std::collections::BTreeSet;
+use types::Label;
 
 pub(crate) async fn run(
     servers: &RemoteMetadata,
@@ -35,6 +39,9 @@ pub(crate) async fn run(
                 eprintln!("other sites may have the bucket under its lower label: {error}")
             }
         }
+        if let Err(error) = warn_of_forks(servers, bucket, &to).await {
+            eprintln!("other buckets may have copies under the lower label: {error:#}");
+        }
     }
     if json {
         let is_waiting = matches!(relabelled, Relabelled::Waiting { .. });
@@ -51,6 +58,33 @@ pub(crate) async fn run(
              a day: strongroom bucket relabel {name} \"{label}\" --reason TEXT"
         ),
     })
+}
+
+async fn warn_of_forks(servers: &RemoteMetadata, bucket: &Bucket, label: &Label) -> Result<()> {
+    let whole = DestructionTarget::Bucket {
+        id: bucket.id,
+        name: bucket.name.clone(),
+    };
+    let all = all_buckets(servers).await?;
+    for fork in find_one(servers, &whole).await? {
+        if all
+            .iter()
+            .any(|it| it.id == fork.id && !it.label.dominates(label))
+        {
+            eprintln!(
+                "WARNING: the bucket {fork} has copies of this data, and keeps its own label. Raise that, too"
+            );
+        }
+        warn_of_copies(
+            servers
+                .bucket_transfers(fork.id)
+                .await?
+                .exports
+                .into_iter()
+                .map(|it| it.site),
+        );
+    }
+    Ok(())
 }
 
 /// Names the sites to which a bucket was sent before its label was raised.

@@ -1,6 +1,7 @@
 //! Finds the object versions that have a record (`docs/design/erasure.md`).
 
 pub(crate) mod by_key;
+pub mod equals;
 pub mod queue;
 pub mod record_versions;
 
@@ -118,6 +119,18 @@ pub fn keys_after(
     bucket: BucketId,
     after: Option<ObjectKey>,
 ) -> Result<(Vec<ObjectKey>, Option<ObjectKey>), StoreError> {
+    let (keys, next) = lengths_after(rows, bucket, after)?;
+    Ok((keys.into_iter().map(|(key, _)| key).collect(), next))
+}
+
+/// Uploads and delete markers have the length 0.
+type Lengths = Vec<(ObjectKey, u64)>;
+
+fn lengths_after(
+    rows: &impl Rows,
+    bucket: BucketId,
+    after: Option<ObjectKey>,
+) -> Result<(Lengths, Option<ObjectKey>), StoreError> {
     let end = prefix_end(&bucket.bytes()).ok_or(StoreError::Damaged)?;
     let from = after.map_or(Some(bucket.bytes()), |after| {
         prefix_end(&(bucket, after).bytes())
@@ -126,18 +139,28 @@ pub fn keys_after(
     let stored = versions::walk(rows, &VersionCursor::at(from.clone()), &end);
     let kept = KEPT_HEADS.entries_between(rows, &from, &end);
     let uploads = UPLOADS.entries_between(rows, &from, &end);
-    let pages: [Result<Vec<ObjectKey>, StoreError>; 3] = [
+    let pages: [Result<Lengths, StoreError>; 3] = [
         stored
-            .map(|found| Ok(found?.key.1))
+            .map(|found| {
+                found.map(|it| match it.version {
+                    KeptVersion::Object(head) => (it.key.1, head.length.get()),
+                    KeptVersion::DeleteMarker(_) => (it.key.1, 0),
+                })
+            })
             .take(MAX_READ)
             .collect(),
-        kept.map(|row| Ok(row?.0.1)).take(MAX_READ).collect(),
-        uploads.map(|row| Ok(row?.0.1)).take(MAX_READ).collect(),
+        kept.map(|row| row.map(|(key, it)| (key.1, it.head.length.get())))
+            .take(MAX_READ)
+            .collect(),
+        uploads
+            .map(|row| Ok((row?.0.1, 0)))
+            .take(MAX_READ)
+            .collect(),
     ];
     let (mut keys, mut ends) = (Vec::new(), Vec::new());
     for page in pages {
         let page = page?;
-        ends.extend(page.get(MAX_READ - 1).cloned());
+        ends.extend(page.get(MAX_READ - 1).map(|(key, _)| key.clone()));
         keys.extend(page);
     }
     Ok((keys, ends.into_iter().min()))

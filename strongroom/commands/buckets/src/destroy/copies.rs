@@ -47,7 +47,7 @@ pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<F
     })
 }
 
-async fn find_one(
+pub(crate) async fn find_one(
     servers: &RemoteMetadata,
     target: &DestructionTarget,
 ) -> Result<BTreeSet<CopyHolder>, MetadataError> {

@@ -10,7 +10,7 @@ use host::stdout::write_line;
 use messages::destruction::{DestructionReceipt, DestructionTarget};
 use messages::letters::ErasureAnswer;
 use messages::metadata::WallTime;
-use messages::records::{TargetFinding, TargetOutcome};
+use messages::records::{ELSEWHERE, TargetFinding, TargetOutcome};
 use messages::sites::OutstandingExports;
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
@@ -166,6 +166,9 @@ fn finding_rows(finding: &TargetFinding) -> Vec<Vec<String>> {
             format!("; object versions, with copies: {erased}")
         }
         TargetOutcome::Erased => String::new(),
+        TargetOutcome::NotFound if target.versions() == [ELSEWHERE] => {
+            "; this cluster had nothing under the key".to_owned()
+        }
         TargetOutcome::NotFound => {
             "; no version of the shard had such a member, so nothing was erased".to_owned()
         }

@@ -19,6 +19,9 @@ use messages::{Destructions, MetadataService};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The search for equal objects ends when it has found so many.
+const MAX_EQUALS: usize = 1000;
+
 #[derive(clap::Args)]
 #[group(id = "where")]
 pub struct WhereOptions {
@@ -77,6 +80,42 @@ pub(super) async fn copies_of(
     Ok(all)
 }
 
+/// The objects with the bytes of these records, apart from those that are `known`.
+pub(super) fn equals_of(
+    cluster: &Cluster,
+    records: &[DestructionTarget],
+    known: &[DestructionTarget],
+) -> Result<Vec<DestructionTarget>> {
+    let versions: BTreeSet<_> = known.iter().flat_map(DestructionTarget::versions).collect();
+    let is_known = |it: &DestructionTarget| {
+        let covers = |all: &DestructionTarget| {
+            all.is_bucket(it.bucket())
+                || all.is_inexact()
+                    && (all.bucket(), all.to_string()) == (it.bucket(), it.to_string())
+        };
+        it.versions().iter().all(|id| versions.contains(id)) || records.iter().any(covers)
+    };
+    cluster.ask(async |servers: &RemoteMetadata| {
+        let (mut all, mut from) = (Vec::new(), None);
+        while all.len() < MAX_EQUALS {
+            let page = match servers.find_equal(records.to_vec(), from).await {
+                Err(MetadataError::NoSuchCall) => break,
+                page => page.context("searching for equal objects")?,
+            };
+            all.extend(page.objects.into_iter().filter(|it| !is_known(it)));
+            let next @ Some(_) = page.next else {
+                return Ok(all);
+            };
+            from = next;
+        }
+        eprintln!(
+            "strongroom: the search for equal objects is not complete; it has found {}",
+            all.len()
+        );
+        Ok(all)
+    })
+}
+
 /// A kind of place, the place, and a note.
 type Place = (&'static str, String, String);
 
@@ -118,7 +157,7 @@ async fn places(
             erased_in.extend(datasets);
             continue;
         }
-        let (written, bytes, has_it) = describe(&it.state);
+        let (written, bytes, has_it) = describe(it);
         let facts = [written, bytes, format!("in {has_it}")];
         let facts: Vec<_> = facts.into_iter().filter(|fact| !fact.is_empty()).collect();
         places.push(("content", it.version.to_string(), facts.join(", ")));
@@ -154,6 +193,10 @@ async fn places(
             format!("transfer {number} of v{version}, {at}: {note}"),
         ));
     }
+    // An erasure takes the places of all other kinds.
+    if kind == "equal" {
+        places.iter_mut().for_each(|place| place.0 = kind);
+    }
     Ok(places)
 }
 
@@ -163,13 +206,18 @@ pub fn locate(options: &WhereOptions) -> Result<()> {
     let record = options.object.record(&buckets, None)?;
     let copies = cluster
         .ask(async |servers: &RemoteMetadata| copies_of(servers, &buckets, &record).await)?;
-    let mut rows = Vec::new();
-    for (at, counted) in targets::count(cluster, &[vec![record], copies].concat(), 0)?
+    let equals = equals_of(cluster, std::slice::from_ref(&record), &copies)?;
+    let (last_copy, mut rows) = (copies.len(), Vec::new());
+    for (at, counted) in targets::count(cluster, &[vec![record], copies, equals].concat(), 0)?
         .0
         .iter()
         .enumerate()
     {
-        let kind = if at == 0 { "bucket" } else { "copy" };
+        let kind = match at {
+            0 => "bucket",
+            _ if at <= last_copy => "copy",
+            _ => "equal",
+        };
         let found =
             cluster.ask(async |servers: &RemoteMetadata| places(servers, counted, kind).await)?;
         if let DestructionTarget::Record { key, .. } = &counted.0 {

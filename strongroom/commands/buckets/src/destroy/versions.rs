@@ -6,7 +6,7 @@ use cli::output::display::{date, size, table};
 use client::RemoteMetadata;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{Bucket, EXACT_ERASURE_LEVEL, FILLER_NAME};
-use messages::records::{MAX_RECORD_VERSIONS, RecordState, RecordVersion};
+use messages::records::{ELSEWHERE, MAX_RECORD_VERSIONS, RecordState, RecordVersion};
 use messages::{Destructions, MetadataService};
 use std::collections::BTreeSet;
 use types::VersionId;
@@ -67,7 +67,7 @@ impl ChosenVersions {
         for it in &known {
             if versions.contains(&it.version) {
                 self.rows.push(row(shown.clone(), it));
-            } else if let RecordState::Gone { .. } = it.state {
+            } else if matches!(it.state, RecordState::Gone { .. }) && it.version != ELSEWHERE {
                 self.notes.insert(format!(
                     "copies of an earlier content of {shown} stay. If that was the record, too, name it with the others: --object-version {}",
                     it.version
@@ -171,13 +171,18 @@ fn chosen(known: &[RecordVersion], wanted: &[VersionId]) -> Result<Vec<VersionId
 }
 
 fn row(record: String, it: &RecordVersion) -> Vec<String> {
-    let (written, bytes, places) = describe(&it.state);
+    let (written, bytes, places) = describe(it);
     vec![record, it.version.to_string(), written, bytes, places]
 }
 
 /// When it was written, how long it is, and where it is.
-pub(super) fn describe(state: &RecordState) -> (String, String, String) {
-    match state {
+pub(super) fn describe(it: &RecordVersion) -> (String, String, String) {
+    match &it.state {
+        _ if it.version == ELSEWHERE => (
+            String::new(),
+            String::new(),
+            "other sites only, if anywhere".to_owned(),
+        ),
         RecordState::Stored {
             length,
             modified,

@@ -1,0 +1,194 @@
+//! A site answers a request also for where the record has gone from there: its forks, and further sites.
+
+use super::Transfers;
+use super::incoming_requests::IncomingRequest;
+use super::outgoing_requests::{StoredAnswer, counterparts, request_id};
+use messages::copies::{CopiedObject, KeySearch};
+use messages::destruction::DestructionTarget;
+use messages::letters::{ErasureAnswer, ErasureRequest};
+use messages::metadata::MetadataError;
+use messages::records::RecordState;
+use metadata_state::feature_level;
+use metadata_state::queries::copies::{CopySearch, is_alive};
+use metadata_state::queries::erasure::name_copy;
+use metadata_state::queries::erasure::record_versions::record_versions;
+use metadata_state::queries::transfers::exports_of;
+use metadata_state::queries::versions::find_object;
+use metadata_state::store::Store;
+use metadata_state::tables::SiteSecret;
+use std::time::Duration;
+use tokio::time::Instant;
+use types::id::{BucketId, VersionId};
+
+/// Stands for the destruction in a request that is only passed on.
+const PASSED_ON: u64 = 0;
+/// Most copies of one version that are compared with a record.
+const MAX_COMPARED: usize = 4;
+/// How long a letter waits for the key of each.
+const NAMING: Duration = Duration::from_secs(1);
+
+impl Transfers {
+    /// The versions that the key no longer has, and whose copies have the record or may have it.
+    pub(super) async fn gone_versions_with(
+        &self,
+        bucket: BucketId,
+        request: &ErasureRequest,
+    ) -> Result<Vec<VersionId>, MetadataError> {
+        let (object, name) = (
+            (bucket, request.key.clone()),
+            self.core.bucket_row(bucket).await?.bucket.name.clone(),
+        );
+        let mut known = self
+            .core
+            .read(move |store| record_versions(store, &object, &[]))
+            .await?;
+        known.retain(|it| matches!(it.state, RecordState::Gone { .. }));
+        let mut versions = Vec::new();
+        for version in known.into_iter().map(|it| it.version) {
+            let record = DestructionTarget::Record {
+                bucket,
+                name: name.clone(),
+                key: request.key.clone(),
+                member: None,
+                versions: vec![version],
+            };
+            let copies = self.core.read(move |store| {
+                let mut search = CopySearch::new(&record);
+                search.step(store, &record).map(|()| search.objects)
+            });
+            let mut has_it = None;
+            for copy in copies.await?.into_iter().take(MAX_COMPARED) {
+                has_it = has_it.max(self.is_copy_of(request, copy).await?);
+            }
+            versions.extend((has_it != Some(false)).then_some(version));
+        }
+        Ok(versions)
+    }
+
+    /// `None`: that cannot be told.
+    async fn is_copy_of(
+        &self,
+        request: &ErasureRequest,
+        (copy, version): (CopiedObject, VersionId),
+    ) -> Result<Option<bool>, MetadataError> {
+        let (began, mut after) = (Instant::now(), None);
+        let key = loop {
+            let like = request.key.clone();
+            match self
+                .core
+                .read(move |store| name_copy(store, copy, &like, after))
+                .await?
+            {
+                KeySearch::Found(key) if request.before.is_none() => break key,
+                KeySearch::After(key) if began.elapsed() < NAMING => after = Some(key),
+                _ => return Ok(None),
+            }
+        };
+        let object = (copy.bucket, key.clone());
+        let Some(head) = self
+            .core
+            .read(move |store| find_object(store, &object, version))
+            .await?
+        else {
+            return Ok(None);
+        };
+        let attributes = self.objects.attributes(copy.bucket, &key, &head).await?;
+        let is_equal = request.record.is_in(head.length.get(), &attributes);
+        // A fork keeps key and ETag. Another copy may have other parts, and so another ETag.
+        let has_parts = request.record.etag.contains('-') || attributes.first_etag().contains('-');
+        Ok((is_equal || key == request.key || !has_parts).then_some(is_equal))
+    }
+
+    /// What to answer once the key has the record no more, perhaps since the erasure `at`. `None`: others may still have it.
+    pub(super) async fn answer_for_all(
+        &self,
+        bucket: BucketId,
+        incoming: &IncomingRequest,
+        at: Option<(u64, u32)>,
+    ) -> Result<Option<ErasureAnswer>, MetadataError> {
+        let (own, asked) = match at {
+            Some(at) if self.keeps_equal(bucket, at).await? => return Ok(None),
+            Some((number, index)) => {
+                let mut asked = self.answers_to(number).await?;
+                // The site that asks knows what it has itself.
+                asked.retain(|it| it.index == index && it.from != Some(incoming.from));
+                (ErasureAnswer::Followed(number), asked)
+            }
+            None => (ErasureAnswer::NotHeld, Vec::new()),
+        };
+        let mut onward = self.pass_on(bucket, incoming, &asked).await?;
+        onward.extend(asked.iter().map(|it| it.finding.answer));
+        Ok(match onward.contains(&Some(ErasureAnswer::Declined)) {
+            true => Some(ErasureAnswer::Declined),
+            false => (!onward.contains(&None)).then_some(own),
+        })
+    }
+
+    /// Under another key. What this site has in other buckets, it has not got from the one that asks.
+    async fn keeps_equal(
+        &self,
+        bucket: BucketId,
+        (number, index): (u64, u32),
+    ) -> Result<bool, MetadataError> {
+        let sealed = self
+            .core
+            .sealed_targets(number)
+            .await?
+            .into_iter()
+            .nth(index as usize);
+        self.core
+            .read(move |store: &Store| {
+                let mut equal = sealed.iter().flat_map(|it| &it.equal.first);
+                equal.try_fold(false, |any, it| {
+                    Ok(any || it.bucket == bucket && is_alive(store, it.version)?)
+                })
+            })
+            .await
+    }
+
+    /// Asks the further sites to which the bucket was sent, and returns their answers so far.
+    async fn pass_on(
+        &self,
+        bucket: BucketId,
+        incoming: &IncomingRequest,
+        asked: &[StoredAnswer],
+    ) -> Result<Vec<Option<ErasureAnswer>>, MetadataError> {
+        let Some(mut request) = incoming.request.clone() else {
+            return Ok(Vec::new());
+        };
+        request.via.push(incoming.from);
+        request.destruction = PASSED_ON;
+        let (key, mut answers) = (request.key.clone(), Vec::new());
+        let (sites, sent, level) = self
+            .core
+            .read(move |store| {
+                Ok((
+                    counterparts(store, bucket, Some(&key))?,
+                    exports_of(store, bucket)?,
+                    feature_level::of_namespace(store)?,
+                ))
+            })
+            .await?;
+        for (to, site) in sites {
+            if request.via.contains(&to)
+                || asked.iter().any(|it| it.from == Some(to))
+                || sent.iter().all(|it| it.to != to)
+            {
+                continue;
+            }
+            request.id = request_id(&(incoming.id, to));
+            let stored = self.site_secrets::<StoredAnswer>(SiteSecret::request(
+                SiteSecret::ANSWERS,
+                PASSED_ON,
+                request.id,
+            ));
+            let answer = stored.await?.pop().and_then(|(.., it)| it.finding.answer);
+            if answer.is_none() && level >= feature_level::WIDE_ERASURES {
+                self.store_request(bucket, 0, (to, site), request.clone())
+                    .await?;
+            }
+            answers.push(answer);
+        }
+        Ok(answers)
+    }
+}

@@ -1,0 +1,66 @@
+"""Where else a record has gone: to another name, to a mirror's fork, and to a third site."""
+
+import contextlib
+
+from halls import Hall, two_halls, wait_until
+from test_erasure import BEGIN, finish, receipt
+from test_transfer import fill
+
+
+def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
+    third = contextlib.closing(Hall("hall-c", tmp_path, "SECRET", is_isolated=False))
+    with third as c, two_halls(tmp_path) as (a, b):
+        for here, there in ((b, c), (c, b)):
+            there.run("strongroom site show > site.json")
+            here.both(f"strongroom site add {there.name} site.json --label 0=0")
+
+        def send(here, there, version):
+            here.both(f"strongroom site approve {there.name} corpus --replicate")
+            medium = f"{there.name}-{version}"
+            (tmp_path / medium).mkdir()
+            here.run(f"strongroom dataset export s3://corpus {version} {medium} --to {there.name}")
+            confirm(here, there, version)
+
+        def confirm(here, there, version):
+            medium = f"{there.name}-{version}"
+            there.run(f"strongroom dataset import {medium} s3://corpus --receipt got.json")
+            here.run("strongroom dataset confirm s3://corpus got.json")
+
+        def publish(version):
+            a.run(f"strongroom dataset tag s3://corpus {version}")
+            send(a, b, version)
+            send(b, c, version)
+
+        def asked(hall):
+            commands = "".join(
+                it["to_follow"] for it in hall.json("strongroom site ls")["erasures"]
+            )
+            return {key for key in ("forked", "onward") if key in commands}
+
+        fill(a, "corpus", {"forked": b"1", "onward": b"2", "stays": b"3"})
+        publish("v1")
+        b.run("strongroom dataset fork s3://corpus v1 s3://work")
+        b.s3.delete_object(Bucket="work", Key="onward")
+        for key in ("forked", "onward"):
+            a.s3.delete_object(Bucket="corpus", Key=key)
+        publish("v2")
+        for hall in (a, b):
+            hall.run("strongroom dataset rm s3://corpus v1")
+            where = "strongroom dataset where corpus/onward"
+            wait_until(lambda hall=hall, where=where: "other sites only" in hall.run(where))
+        fill(a, "moved", {"old": b"4"})
+        a.s3.copy_object(Bucket="moved", Key="new", CopySource="moved/old")
+
+        begin = f"{BEGIN} --after 0m --erase corpus/forked --erase corpus/onward --erase moved/new"
+        assert "moved/old has the same bytes" in a.run(f"{begin} --dry-run")
+        a.both(begin)
+        finish(a)
+        publish("v3")
+        assert (asked(b), asked(c)) == ({"forked"}, {"onward"})
+        c.run("strongroom site decline corpus")
+        confirm(b, c, "v3")
+        confirm(a, b, "v3")
+        _, findings = receipt(a)
+        assert [it["obstacle"] for it in findings["moved/new"]["remaining"]] == ["not_approved"]
+        assert findings["corpus/forked"]["sites"] == [{"site": "hall-b", "answer": None}]
+        assert findings["corpus/onward"]["sites"] == [{"site": "hall-b", "answer": "declined"}]
