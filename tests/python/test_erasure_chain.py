@@ -21,9 +21,9 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
             here.run(f"strongroom dataset export s3://corpus {version} {medium} --to {there.name}")
             confirm(here, there, version)
 
-        def confirm(here, there, version):
+        def confirm(here, there, version, code=0):
             medium = f"{there.name}-{version}"
-            there.run(f"strongroom dataset import {medium} s3://corpus --receipt got.json")
+            there.run(f"strongroom dataset import {medium} s3://corpus --receipt got.json", code)
             here.run("strongroom dataset confirm s3://corpus got.json")
 
         def publish(version):
@@ -40,6 +40,7 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
         fill(a, "corpus", {"forked": b"1", "onward": b"2", "stays": b"3"})
         publish("v1")
         b.run("strongroom dataset fork s3://corpus v1 s3://work")
+        assert "--dataset work" in b.run("strongroom audit report --object corpus/forked --reads")
         b.s3.delete_object(Bucket="work", Key="onward")
         for key in ("forked", "onward"):
             a.s3.delete_object(Bucket="corpus", Key=key)
@@ -58,9 +59,10 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
         publish("v3")
         assert (asked(b), asked(c)) == ({"forked"}, {"onward"})
         c.run("strongroom site decline corpus")
-        confirm(b, c, "v3")
-        confirm(a, b, "v3")
+        confirm(b, c, "v3", code=1)
+        confirm(a, b, "v3", code=1)
         _, findings = receipt(a)
         assert [it["obstacle"] for it in findings["moved/new"]["remaining"]] == ["not_approved"]
         assert findings["corpus/forked"]["sites"] == [{"site": "hall-b", "answer": None}]
         assert findings["corpus/onward"]["sites"] == [{"site": "hall-b", "answer": "declined"}]
+        assert "work#" in b.run("strongroom bucket relabel corpus GEHEIM")

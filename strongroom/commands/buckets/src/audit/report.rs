@@ -3,18 +3,25 @@
 use super::checkpoints::Checkpoints;
 use super::owner_report::ask_gateway;
 use super::reader::{Purpose, read_trails};
+use crate::destroy::copies::find_one;
 use anyhow::{Context, Result, ensure};
+use cli::client::buckets::all_buckets;
 use cli::client::cluster::Cluster;
 use cli::client::label_names::names_at;
 use cli::output::csv_text::csv_line;
 use cli::output::display::{size, table};
 use cli::output::json_text::write_json;
+use client::RemoteMetadata;
 use host::date::parse_moment;
 use host::stdout::{write_data, write_line};
-use messages::metadata::WallTime;
+use messages::copies::CopyHolder;
+use messages::destruction::DestructionTarget;
+use messages::metadata::{Bucket, WallTime};
 use messages::trail::{AuditFilter, AuditRow, GapRow};
 use metadata::raft::time::wall_now;
 use s3_endpoint::S3Endpoint;
+use std::collections::BTreeSet;
+use types::ObjectKey;
 use types::lifecycle::DAY_MS;
 
 #[derive(clap::Args)]
@@ -88,7 +95,49 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
              reads and verifies those, too"
         ),
     }
+    if arguments.reads
+        && let Some(name) = filter.buckets.first()
+    {
+        match cluster.ask(async |servers: &RemoteMetadata| {
+            copy_holders(servers, name, filter.object.clone()).await
+        }) {
+            Ok(holders) => {
+                for CopyHolder { name, .. } in holders {
+                    eprintln!(
+                        "not covered: the readers of its copies in {name}; ask again with --dataset {name}"
+                    );
+                }
+            }
+            Err(error) => eprintln!(
+                "not covered: the readers of any copies and forks. The search for them failed: {error:#}"
+            ),
+        }
+    }
     trails.refuse_broken()
+}
+
+/// The buckets with copies of an object, or of anything in a bucket. A data set version stands for its bucket.
+async fn copy_holders(
+    servers: &RemoteMetadata,
+    named: &str,
+    key: Option<String>,
+) -> Result<BTreeSet<CopyHolder>> {
+    let (key, mut holders) = (key.map(ObjectKey::try_from).transpose()?, BTreeSet::new());
+    let source = named.rsplit_once("--v").map_or(named, |it| it.0);
+    for Bucket { id, name, .. } in all_buckets(servers).await? {
+        if [named, source].contains(&name.as_str()) {
+            let target = match key.clone() {
+                Some(key) => DestructionTarget::Object {
+                    bucket: id,
+                    name,
+                    key,
+                },
+                None => DestructionTarget::Bucket { id, name },
+            };
+            holders.extend(find_one(servers, &target).await?);
+        }
+    }
+    Ok(holders)
 }
 
 impl ReportArgs {
