@@ -251,6 +251,11 @@ def test_a_site_is_asked_for_what_was_deleted_while_the_erasure_waited(erased):
     assert erased.findings["brief/key"]["sites"] == [{"site": "hall-b", "answer": None}]
 
 
+def test_a_row_is_refused_before_approval(erased):
+    said = erased.a.run(f"{BEGIN} --erase-member logs/part.JSONL.gz 7", code=1)
+    assert "upload the corrected file" in said
+
+
 def test_both_operators_approve_the_same_object_versions(erased):
     a = erased.a
     fill(a, "moving", {"key": RECORD})

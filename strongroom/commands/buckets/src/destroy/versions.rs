@@ -58,6 +58,10 @@ impl ChosenVersions {
             member.as_deref() != Some(FILLER_NAME),
             "{FILLER_NAME} is what an erased member leaves"
         );
+        ensure!(
+            member.is_none() || !has_rows(key.as_str()),
+            "{shown}: only a tar has members. To erase a row, upload the corrected file, and erase the old one with --erase and --object-version"
+        );
         let known = servers
             .record_versions(*bucket, key.clone(), wanted.to_vec())
             .await;
@@ -123,6 +127,17 @@ impl ChosenVersions {
         lines.extend(self.notes.iter().cloned());
         lines.join("\n") + "\n\n"
     }
+}
+
+/// By its name, since operators do not read data.
+fn has_rows(key: &str) -> bool {
+    let key = key.to_lowercase();
+    let mut endings = key
+        .rsplit('.')
+        .skip_while(|it| ["gz", "zst", "bz2", "xz"].contains(it));
+    endings
+        .next()
+        .is_some_and(|it| ["jsonl", "ndjson", "json", "parquet", "csv", "tsv"].contains(&it))
 }
 
 /// Sorted. A version that is gone counts if a chosen one is a whole copy of it, since its other copies have the same bytes.
