@@ -2,7 +2,7 @@
 
 use super::status::ClusterStatus;
 use messages::shard_store::{Device, DiskReport};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::placement::{Group, GroupTable};
 
 /// How many more devices may fail at least, while `spare_disks` may. `None` if that is no fewer.
@@ -44,13 +44,16 @@ impl ClusterStatus {
             .filter(|(device, disks)| device.has_system || disks.len() > 1);
         let sentence = |(device, disks): (&Device, Vec<&DiskReport>)| {
             let names = Vec::from_iter(disks.iter().map(|it| it.disk.to_string()));
-            let server = disks[0]
-                .node
-                .map(|node| format!(" of {}", self.server_names.shown(node)));
+            let servers = BTreeSet::from_iter(disks.iter().filter_map(|it| it.node));
+            let servers = Vec::from_iter(
+                servers
+                    .into_iter()
+                    .map(|it| format!(" of {}", self.server_names.shown(it))),
+            );
             sharing(
                 &names,
                 device.has_system,
-                &format!("the device {}{}", device.name, server.unwrap_or_default()),
+                &format!("the device {}{}", device.name, servers.join(" and")),
             )
         };
         shared.map(sentence).collect()
