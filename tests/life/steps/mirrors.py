@@ -130,6 +130,12 @@ def add_version(
     if number not in mirror.datasets:
         mirror.datasets[number] = dataset
         install(life, mirror, number, objects, None)
+        # A difference does not carry an erasure, so the mirror may show its own copy of the record.
+        source = counterpart(life, mirror)
+        for name, erased in source.notes.items() if source else ():
+            if source.datasets.get(name.dataset) == dataset:
+                own = (it for it in mirror.past.get(name.key, ()) if it.number == erased)
+                mirror.allow(Name(name.key, number), *own)
 
 
 def check_requests(life: Life, source: Bucket, mirror: Bucket, sent: int) -> None:
