@@ -7,6 +7,7 @@ use messages::metadata::{
     KeyHistory, LeftOutObject, ListChanges, MirrorChange, MirrorStage, MirrorWork, PendingRewrite,
     ShardVerdict, WallTime, WantedExport,
 };
+use messages::takedown::WaitingShards;
 use types::ObjectKey;
 use types::id::BucketId;
 
@@ -39,6 +40,7 @@ calls! {
     fn change_mirror(bucket: BucketId, key: ObjectKey, turn: u64, change: MirrorChange) -> ();
     fn promote_mirror(bucket: BucketId) -> bool;
     fn demote_bucket(bucket: BucketId) -> ();
+    fn waiting_shards(bucket: BucketId) -> WaitingShards;
     fn next_rewrite(bucket: BucketId, key: ObjectKey, last: Option<ShardVerdict>) -> Option<PendingRewrite>;
     fn key_histories(bucket: BucketId, arrivals: Vec<Arrival>) -> Vec<KeyHistory>;
     fn exchange_letters(bucket: BucketId, letters: Vec<String>) -> Vec<String>;

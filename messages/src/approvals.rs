@@ -41,6 +41,11 @@ pub enum ApprovalSubject {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         targets: Vec<DestructionTarget>,
     },
+    /// The same with a takedown list.
+    EraseList {
+        after_ms: u64,
+        list: crate::takedown::ListSummary,
+    },
     /// Giving a bucket a label by which others may read it.
     Relabel {
         bucket: BucketId,

@@ -40,10 +40,14 @@ pub struct CopyPage {
 }
 
 /// A part of the search for equal objects.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EqualPage {
     /// Each is a record with one version. The records themselves and their copies are among them.
     pub objects: Vec<crate::destruction::DestructionTarget>,
+    /// The sums that those have.
+    pub sums: Vec<crate::takedown::ListedSum>,
+    /// Object versions that could not be compared with the sums.
+    pub not_checked: u64,
     pub next: Option<CopyPosition>,
 }
 

@@ -12,7 +12,9 @@ use super::service::service;
 use super::usage::WalkProgress;
 use crate::copies::{CopiedObject, KeySearch};
 use crate::sites::OutstandingExports;
+use crate::takedown::{ListEntry, ListSummary, SumFinding};
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::fmt;
 use types::codec::is_default;
 use types::id::{BucketId, NodeId, VersionId};
@@ -22,7 +24,7 @@ use types::name::{BucketName, ObjectKey};
 pub const MAX_REASON: usize = 200;
 /// Longest waiting time, in milliseconds of cluster time.
 pub const MAX_WAIT_MS: u64 = 30 * 24 * 3_600_000;
-/// Most targets of one destruction.
+/// Most targets of a destruction without a [list](crate::takedown).
 pub const MAX_TARGETS: usize = 100;
 
 /// Something that is deleted before a destruction begins. They are deleted in this order.
@@ -74,6 +76,23 @@ impl DestructionTarget {
         match self {
             Self::Record { versions, .. } => versions,
             _ => &[],
+        }
+    }
+
+    /// The key of a record, and its member.
+    pub fn record(&self) -> Option<(&ObjectKey, Option<&String>)> {
+        match self {
+            Self::Record { key, member, .. } => Some((key, member.as_ref())),
+            _ => None,
+        }
+    }
+
+    /// Where it is sorted, compared with the records of an object.
+    pub fn cmp_to_record(&self, object: (BucketId, &ObjectKey)) -> Ordering {
+        match self {
+            Self::Dataset { .. } | Self::Object { .. } => Ordering::Less,
+            Self::Record { bucket, key, .. } => (*bucket, key).cmp(&object),
+            Self::Bucket { .. } => Ordering::Greater,
         }
     }
 
@@ -250,6 +269,9 @@ pub struct Destruction {
     /// As in [`DestructionReceipt::findings`], of the targets whose deletion has ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<TargetFinding>,
+    /// In place of the last two. Only the receipt has its findings.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub list: Option<ListSummary>,
 }
 
 /// What a destruction has done. Times are seconds since 1970.
@@ -279,6 +301,14 @@ pub struct DestructionReceipt {
     /// Each target with its outcome, also those that were not deleted. Records from below feature level 9 have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<TargetFinding>,
+    /// What was approved in place of `targets`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub list: Option<ListSummary>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub sums: Vec<SumFinding>,
+    /// Object versions that could not be compared with the sums.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub not_checked: u64,
     /// The recovery keys that open backups from before, and with them what was destroyed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_recovery_keys: Vec<RecoveryKeyId>,
@@ -315,15 +345,22 @@ service! {
         /// Asks for a destruction as one of two operators. The targets are sorted.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn destroy(reason: String, after_ms: u64, targets: Vec<DestructionTarget>) -> DestructionRequest;
+        /// Sends the next page of a list. The first page replaces any other list. Needs feature level 10.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn add_to_list(before: ListSummary, entries: Vec<ListEntry>) -> ();
+        /// Asks for the destruction of the list that was just sent, as one of two operators.
+        #[call(Idempotent, by: Operator, audit: Command, scope: none)]
+        fn destroy_list(reason: String, after_ms: u64, list: ListSummary) -> DestructionRequest;
         /// Counts what deleting a target would delete after a waiting time, from a position on.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn plan_deletion(target: DestructionTarget, after_ms: u64, from: Option<PlanPosition>) -> DeletionPlan;
         /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn find_copies(target: DestructionTarget, from: Option<CopyPosition>) -> CopyPage;
-        /// Searches the tenants of some records for objects with the same bytes, from a position on.
+        /// Searches for the objects with some sums, or with a record's bytes in its tenant. Calls with a page of entries add
+        /// them to the search, and calls without any go on with it.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
-        fn find_equal(records: Vec<DestructionTarget>, from: Option<CopyPosition>) -> EqualPage;
+        fn find_equal(entries: Vec<ListEntry>, from: Option<CopyPosition>) -> EqualPage;
         /// Searches a bucket for the key of a copy, from a position on. Needs feature level 8.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn name_copy(copy: CopiedObject, like: ObjectKey, from: Option<ObjectKey>) -> KeySearch;

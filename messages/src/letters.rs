@@ -5,7 +5,7 @@
 //! other               operators follow or decline --> answer, in every letter --> forgotten once no longer open
 //! ```
 //!
-//! A letter has everything that is pending, so letters may be lost or repeated.
+//! A letter has everything that is pending in a stretch of ids, so letters may be lost or repeated.
 
 use super::metadata::{RecordIdentity, WallTime};
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,9 @@ pub struct SiteLetter {
     pub contents: String,
     /// In seconds since 1970.
     pub signed: u64,
+    /// The id of the request with which a further letter begins, in hex.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub next: Option<String>,
 }
 
 /// The contents of a letter. The header of a transfer has the same.
@@ -44,6 +47,19 @@ pub struct ErasureMail {
     /// All requests that have no answer yet. `None`: they are too many to list.
     pub open: Option<Vec<ErasureRequestId>>,
     pub answers: Vec<(ErasureRequestId, ErasureAnswer)>,
+    /// In place of `open`, if one letter does not suffice.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub stretch: Option<MailStretch>,
+}
+
+/// The ids that a letter is about.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MailStretch {
+    pub first: Option<ErasureRequestId>,
+    /// The first of the next letter.
+    pub end: Option<ErasureRequestId>,
+    /// Those of the requests without an answer.
+    pub open: Vec<ErasureRequestId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

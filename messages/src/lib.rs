@@ -41,6 +41,7 @@ pub mod shares;
 pub mod sign_in;
 pub mod sites;
 pub mod stopping;
+pub mod takedown;
 pub mod trail;
 pub mod trouble;
 pub mod upkeep;

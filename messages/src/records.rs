@@ -8,7 +8,7 @@ use std::fmt;
 use types::id::{BucketId, VersionId};
 use types::name::BucketName;
 
-/// Most object versions that the records of one destruction name. Their copies do not count.
+/// Most object versions that a record of a list names, or all records of another destruction. Their copies do not count.
 pub const MAX_RECORD_VERSIONS: usize = 1000;
 
 /// Stands for what other sites have under a key that has nothing here any more.

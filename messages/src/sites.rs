@@ -5,6 +5,7 @@ use crate::destruction::DestructionTarget;
 use crate::metadata::ReplicationLag;
 use crate::recovery::RecoveryPublicKey;
 use serde::{Deserialize, Serialize};
+use types::id::ErasureRequestId;
 use types::id::{BucketId, ClusterId};
 use types::label::Label;
 
@@ -145,6 +146,9 @@ pub struct SitesReport {
     pub erasures: Vec<RequestedErasure>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outstanding: Vec<OutstandingErasure>,
+    /// Further requests without an answer, which are too many to list.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub more_erasures: usize,
 }
 
 /// What `status` says about other sites. It names no bucket, since monitors read it.
@@ -189,6 +193,10 @@ service! {
         /// Withdraws all approvals of a bucket for a site.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn withdraw_exports(bucket: BucketId, site: String) -> ();
+
+        /// Some of the exact erasures that other sites ask for in a bucket, and where to go on.
+        #[call(Idempotent, by: Operator, audit: Read, scope: none)]
+        fn requested_erasures(bucket: BucketId, from: Option<ErasureRequestId>) -> (Vec<RequestedErasure>, Option<ErasureRequestId>);
 
         /// Declines the erasures that other sites have asked for in a bucket. The next letter tells them.
         #[call(Idempotent, by: Operator, audit: BucketCommand("declines the erasures that another site asks for"), scope: none)]

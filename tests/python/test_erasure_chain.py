@@ -1,18 +1,44 @@
 """Where else a record has gone: to another name, to a mirror's fork, and to a third site."""
 
 import contextlib
+import re
 
 from halls import Hall, two_halls, wait_until
 from test_erasure import BEGIN, finish, receipt
-from test_transfer import fill
+from test_transfer import bodies, fill, replicate
+
+
+@contextlib.contextmanager
+def three_halls(desk):
+    third = contextlib.closing(Hall("hall-c", desk, "SECRET", is_isolated=False))
+    with third as c, two_halls(desk) as (a, b):
+        for here, there in ((a, c), (c, a), (b, c), (c, b)):
+            there.run("strongroom site show > site.json")
+            here.both(f"strongroom site add {there.name} site.json --label 0=0")
+        yield a, b, c
+
+
+def test_a_second_mirror_follows_a_promoted_site(tmp_path):
+    with three_halls(tmp_path) as (a, b, c):
+        fill(a, "corpus", {"large": bytes(3 << 20)})
+        a.run("strongroom dataset tag s3://corpus v1")
+        for mirror in (b, c):
+            a.s3.put_object(Bucket="corpus", Key=mirror.name, Body=b"late")
+            a.both(f"strongroom site approve {mirror.name} corpus --replicate")
+            replicate(a, mirror, "corpus")
+        b.run("strongroom dataset promote s3://corpus")
+        b.s3.put_object(Bucket="corpus", Key="new", Body=b"new")
+        b.both("strongroom site approve hall-c corpus --replicate")
+        c.run("strongroom dataset promote s3://corpus")
+        kept = re.search(r"kept as (\S+\d)", c.run("strongroom dataset demote s3://corpus"))[1]
+        sent = re.findall(r'"sent_bytes":(\d+)', replicate(b, c, "corpus", "--json"))
+        assert 0 < sum(map(int, sent)) < 1 << 20
+        assert bodies(c, "corpus") == bodies(b, "corpus")
+        assert bodies(c, kept)["hall-c"] == b"late"
 
 
 def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
-    third = contextlib.closing(Hall("hall-c", tmp_path, "SECRET", is_isolated=False))
-    with third as c, two_halls(tmp_path) as (a, b):
-        for here, there in ((b, c), (c, b)):
-            there.run("strongroom site show > site.json")
-            here.both(f"strongroom site add {there.name} site.json --label 0=0")
+    with three_halls(tmp_path) as (a, b, c):
 
         def send(here, there, version):
             here.both(f"strongroom site approve {there.name} corpus --replicate")

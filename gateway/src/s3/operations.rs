@@ -66,6 +66,7 @@ static OPERATIONS: &[Operation] = operations! {
     ExchangeSiteLetters         POST   Bucket  ["letters"]                      transfer::letters(body);
     ListErasedKeys              POST   Bucket  ["erased"]                       transfer::erased_keys(body);
     GetDatasetProof             GET    Bucket  ["dataset", "proof"]             transfer::proof();
+    ListWaitingShards           POST   Bucket  ["redact"]                       redaction::waiting();
     RedactObject                POST   Object  ["redact"]                       redaction::redact();
     PutDatasetVersion           PUT    Bucket  ["dataset"]                      dataset::name(body);
     CompareDatasetVersions      GET    Bucket  ["dataset", "since"]             dataset::compare();

@@ -88,6 +88,9 @@ pub struct PendingRewrite {
     /// It was written without the member, and is read once more to prove that.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub is_rewritten: bool,
+    /// From feature level 10 on: the number of the destruction, and the member's place there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<(u64, u32)>,
 }
 
 /// A member's name may be classified, so it is never printed.
@@ -103,6 +106,9 @@ pub struct ShardVerdict {
     pub version: VersionId,
     /// `None`: all of the shard was read, and it does not have the member.
     pub obstacle: Option<ErasureObstacle>,
+    /// As in [`PendingRewrite`], so that a late verdict does not count for the next member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<(u64, u32)>,
 }
 
 /// Why an object version still has a record, or may have it.

@@ -28,6 +28,7 @@ mod version;
 use crate::checkup::ProbeReport;
 use crate::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
 use crate::service::service;
+use crate::takedown::WaitingShards;
 use crate::trail::{BucketReport, BucketReportPage};
 use crate::trouble::{Advice, GatewayVitals};
 use futures::future::BoxFuture;
@@ -372,6 +373,10 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: BucketCommand("makes the bucket a mirror"), scope: read(bucket))]
         fn demote_bucket(bucket: BucketId) -> ();
 
+        /// The shards of a bucket that a destruction waits for.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn waiting_shards(bucket: BucketId) -> WaitingShards;
+
         /// What gateways of feature level 8 ask in place of `next_rewrite`. They miss members, so it is refused.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
         fn pending_rewrite(bucket: BucketId, key: ObjectKey, clean: Option<VersionId>) -> Option<PendingRewrite>;
@@ -385,7 +390,8 @@ service! {
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
         fn key_histories(bucket: BucketId, arrivals: Vec<Arrival>) -> Vec<KeyHistory>;
 
-        /// Takes in those letters that are for this cluster, and returns the bucket's letters for other sites.
+        /// Takes in those letters that are for this cluster, and returns the bucket's letters for other sites. One of
+        /// its own among them asks for the letters that follow it.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
         fn exchange_letters(bucket: BucketId, letters: Vec<String>) -> Vec<String>;
 

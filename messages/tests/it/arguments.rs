@@ -24,6 +24,7 @@ use messages::named_keys::NamedKeyChange;
 use messages::origin::RequestOrigin;
 use messages::policies::{PolicyChange, PolicyHolder};
 use messages::roles::{AssumedRole, NewSession, SessionOrigin};
+use messages::takedown::{ListEntry, ListSummary, ListedSum};
 use messages::trail::RefusedRequest;
 use messages::upkeep::RunSlot;
 use messages::upkeep_news::SlotSizes;
@@ -182,6 +183,7 @@ fn transfer_calls(line: &Line) {
     send(line.pending_rewrite(BUCKET, key(), Some(clean)));
     send(line.name_copy(COPY, key(), Some(key())));
     let verdict = ShardVerdict {
+        at: None,
         version: clean,
         obstacle: Some(ErasureObstacle::Linked),
     };
@@ -205,7 +207,16 @@ fn transfer_calls(line: &Line) {
     send(line.leave_out(BUCKET, 7, vec![left_out]));
     send(line.open_older_import(BUCKET, "signed lines".into()));
     send(line.recall_state(BUCKET, WallTime(1_700_000_000_000)));
-    send(line.find_equal(Vec::new(), None));
+    let entries = vec![ListEntry::Sum(ListedSum {
+        sum: "5".repeat(32),
+        bucket: Some(BUCKET),
+    })];
+    let list = ListSummary::default().and(&entries);
+    send(line.find_equal(entries.clone(), None));
+    send(line.add_to_list(ListSummary::default(), entries));
+    send(line.destroy_list("order 7".into(), 0, list));
+    send(line.requested_erasures(BUCKET, None));
+    send(line.waiting_shards(BUCKET));
     send(line.record_versions(BUCKET, key(), vec![clean]));
 }
 

@@ -141,6 +141,7 @@ fn erased(ranges: Vec<(u64, u64)>) -> Attributes {
 #[test]
 fn messages_about_sites() {
     let report = SitesReport {
+        more_erasures: 0,
         sites: vec![site()],
         approvals: vec![ExportApproval {
             scope: scope(),
@@ -333,6 +334,7 @@ fn messages_about_mirrors() {
 fn messages_about_erased_records() {
     golden("attributes-of-redacted-shard", &erased(vec![(512, 2048)]));
     let pending = PendingRewrite {
+        at: None,
         member: "0001.jpg".into(),
         version: VERSION,
         dataset: Some(3),

@@ -5,7 +5,7 @@ use crate::state::Audit;
 use crate::subject::CallSubject;
 use messages::approval_calls::set_cluster_setting;
 use messages::destruction::DestructionTarget;
-use messages::destruction_calls::{cancel_destruction, destroy};
+use messages::destruction_calls::{add_to_list, cancel_destruction, destroy, destroy_list};
 use messages::label_calls::relabel;
 use messages::metadata::{
     CopySource, DatasetIdentity, MetadataError, NameDataset, TransferHeader, WantedExport,
@@ -16,6 +16,7 @@ use messages::metadata_calls::{
 };
 use messages::service::AuditRule;
 use messages::site_calls::{add_site, approve_export};
+use messages::takedown::ListEntry;
 use messages::usage::QuotaHolder;
 use messages::usage_calls::{rotate_key, set_quota};
 use metadata_state::queries::versions::find_object;
@@ -117,9 +118,30 @@ impl Audit {
                 let text = format!("destruction after {}", duration(destroy.after_ms));
                 of_targets(destroy.targets, &with_reason(text, &destroy.reason))
             }
+            add_to_list::PATH => {
+                let entries = decode::<add_to_list::Arguments>(body)?.entries.into_iter();
+                let records = entries.filter_map(|entry| match entry {
+                    ListEntry::Record(target) => Some(target),
+                    ListEntry::Sum(_) => None,
+                });
+                of_targets(records.collect(), "is listed for a destruction")
+            }
+            destroy_list::PATH => {
+                let asked: destroy_list::Arguments = decode(body)?;
+                let text = format!(
+                    "destruction of the {} after {}",
+                    asked.list,
+                    duration(asked.after_ms)
+                );
+                of_targets(Vec::new(), &with_reason(text, &asked.reason))
+            }
             cancel_destruction::PATH => {
                 let cancel_destruction::Arguments { number } = decode(body)?;
-                self.destruction_subjects(number, "is cancelled").await?
+                let row = self
+                    .core
+                    .read(move |store| DESTRUCTIONS.get(store, &number));
+                let targets = row.await?.map(|row| row.targets).unwrap_or_default();
+                of_targets(targets, &format!("destruction {number} is cancelled"))
             }
             copy_object::PATH => {
                 let source = decode::<copy_object::Arguments>(body)?.request.source;
@@ -185,19 +207,6 @@ impl Audit {
         Ok(())
     }
 
-    /// What a destruction deletes, with what happens to the destruction.
-    pub(crate) async fn destruction_subjects(
-        &self,
-        number: u64,
-        what: &str,
-    ) -> Result<Vec<CallSubject>, MetadataError> {
-        let row = self
-            .core
-            .read(move |store| DESTRUCTIONS.get(store, &number));
-        let targets = row.await?.map(|row| row.targets).unwrap_or_default();
-        Ok(of_targets(targets, &format!("destruction {number} {what}")))
-    }
-
     /// All bytes of the source of a copy. `None`: it is gone.
     async fn whole_range(&self, source: CopySource) -> Result<Option<(u64, u64)>, MetadataError> {
         let CopySource {
@@ -228,7 +237,7 @@ fn name_range(subjects: &mut [CallSubject], range: Option<(u64, u64)>) {
 }
 
 /// A subject for each target. A destruction without targets has one, too.
-fn of_targets(targets: Vec<DestructionTarget>, text: &str) -> Vec<CallSubject> {
+pub(crate) fn of_targets(targets: Vec<DestructionTarget>, text: &str) -> Vec<CallSubject> {
     let of_target = |target| match target {
         DestructionTarget::Dataset { id, name } | DestructionTarget::Bucket { id, name } => {
             CallSubject {

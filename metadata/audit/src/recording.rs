@@ -15,6 +15,7 @@
 //! says whose request it was. Who called is what the certificate says.
 
 use crate::buckets::BucketFinder;
+use crate::data_events::of_targets;
 use crate::outcome;
 use crate::state::{Audit, CallAudit};
 use crate::subject::{CallSubject, audit_kind, audit_rule};
@@ -24,6 +25,7 @@ use messages::find_call;
 use messages::metadata::MetadataError;
 use messages::service::AuditRule;
 use messages::sign_in::SignedIn;
+use messages::takedown::PAGE_ENTRIES;
 use messages::trail::{AuditKind, AuditRecord};
 use metadata_trail::{Allowance, AuditTrail, TrailError};
 use parking_lot::Mutex;
@@ -54,6 +56,17 @@ pub enum PendingRecord<'c> {
         path: &'c str,
         body: &'c [u8],
     },
+}
+
+impl PendingRecord<'_> {
+    /// For a person whom neither the arguments nor the answer show.
+    pub fn name_person(&mut self, person: &str) {
+        if let Self::Begun(Some(call)) = self {
+            call.records
+                .iter_mut()
+                .for_each(|it| person.clone_into(&mut it.origin.via));
+        }
+    }
 }
 
 /// A call whose record is not complete yet.
@@ -383,9 +396,14 @@ impl Audit {
             ..AuditRecord::default()
         };
         let recorded = async {
-            let subjects = self.destruction_subjects(number, "has deleted it").await?;
-            let records = recorder.records_of(self, &common, subjects).await?;
-            recorder.append(&records).await
+            let text = format!("destruction {number} has deleted it");
+            let named = self.core.named_targets(number).await?;
+            for page in named.targets.chunks(PAGE_ENTRIES) {
+                let subjects = of_targets(page.iter().map(|it| it.target.clone()).collect(), &text);
+                let records = recorder.records_of(self, &common, subjects).await?;
+                recorder.append(&records).await?;
+            }
+            Ok::<_, MetadataError>(())
         };
         if let Err(error) = recorded.await {
             tracing::warn!(number, %error, "the audit has the request for a destruction, but not when it deleted");

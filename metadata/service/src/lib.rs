@@ -45,6 +45,7 @@ mod recovery;
 mod registrar;
 mod routes;
 mod server;
+mod side_by_side;
 mod transfers;
 mod usage;
 mod walker;

@@ -30,8 +30,8 @@ pub use crate::tables::{LabelWord, SealedTags};
 pub use arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
 pub use cluster::{
     ApprovalCommand, BeginMove, CertificateCommand, CertificateEvidence, ClusterCommand,
-    DeleteTarget, DestructionCommand, EndMove, MemberSwap, NamedKeyCommand, RecoveryCommand,
-    RingCommand,
+    DeleteTarget, DestructionCommand, EndMove, ListCommand, MemberSwap, NamedKeyCommand,
+    RecoveryCommand, RingCommand,
 };
 pub use directories::DirectoryCommand;
 pub use disk_classes::ClassCommand;

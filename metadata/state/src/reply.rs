@@ -440,8 +440,12 @@ pub enum TransferRefusal {
         "the bucket has objects or versions of its own; take an empty one, or run `strongroom dataset demote`"
     )]
     NotEmpty,
-    #[error("the bucket mirrors another bucket; take an empty one")]
+    #[error(
+        "the bucket mirrors another bucket; take an empty one. To follow a promoted site, run `strongroom dataset promote` and `demote` at the mirror"
+    )]
     OtherSource,
+    #[error("another operator has sent a list meanwhile; run the command again")]
+    OtherList,
     #[error(
         "the bucket's label does not cover the one that the sites have paired with the sender's; a new bucket needs an access key with that label, and a mirror `strongroom bucket relabel`"
     )]

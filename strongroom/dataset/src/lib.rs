@@ -140,8 +140,8 @@ enum Action {
     Where(bucket_commands::destroy::records::WhereOptions),
     /// Write a shard again without the member that two operators have named for a destruction
     Redact {
-        /// The shard, such as s3://corpus/train/1.tar
-        shard: Location,
+        /// The shard, such as s3://corpus/train/1.tar. Without it: all shards in your buckets, until none is left
+        shard: Option<Location>,
     },
     /// Show the identity, parent, source and card of a version
     Show {
@@ -298,7 +298,7 @@ pub fn run(options: Options) -> Result<()> {
             mirror::recall(&client, source.whole_bucket()?, &time, options.json)
         }
         Action::Demote { source } => mirror::demote(&client, source.whole_bucket()?, options.json),
-        Action::Redact { shard } => redact::run(&client, &shard, options.json),
+        Action::Redact { shard } => redact::run(&client, shard.as_ref(), options.json),
         Action::Manifest { source, version } => {
             manifest::print(&client, source.whole_bucket()?, &version)
         }

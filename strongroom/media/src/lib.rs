@@ -4,6 +4,7 @@
 //! MEDIUM/1A2B3C4D.SRT/     begins like the transfer's id
 //!     HEADER.000, .001     the signed header, twice, each after a line with its checksum
 //!     00000000.000 – .017  a group, named by its first pack
+//!     LETTERS.000          requests to erase, if they are too many for the header
 //!     MORE.SRT/            further groups, if the file system takes no more files in this folder
 //! ```
 //!
@@ -34,6 +35,7 @@ pub struct Media {
     /// As it was signed.
     pub header: String,
     pub groups: Vec<Group>,
+    pub folders: Vec<PathBuf>,
 }
 
 /// Why media do not make one transfer.
@@ -93,6 +95,7 @@ impl Media {
             id,
             header,
             groups: groups.concat(),
+            folders,
         }))
     }
 }

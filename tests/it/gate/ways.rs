@@ -120,6 +120,7 @@ pub(super) const CHANGES: &[Way] = &[
     way("ExchangeSiteLetters",     "LA......", "POST /{b}?letters").body("[]").shows("[]"),
     way("ListErasedKeys",          "LAP.....", "POST /{b}?erased").body(r#"["shut/a"]"#).shows("[]"),
     way("ListErasedKeys",          "LAP.....", "POST /{b}?erased&prefix=shut/").body(r#"["shut/a"]"#).shows("[]"),
+    way("ListWaitingShards",       "LAP.....", "POST /{b}?redact").shows("has_more"),
     way("RedactObject",            "LAPT....", "POST /{b}/shut/a?redact").shows(r#""done":true"#),
 
     // Data set versions.

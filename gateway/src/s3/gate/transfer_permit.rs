@@ -8,6 +8,7 @@ use messages::metadata::{
     ExportRecord, ExportSource, Import, KeyHistory, LeftOutObject, ListChanges, MirrorChange,
     MirrorStage, MirrorWork, PendingRewrite, ShardVerdict, WallTime, WantedExport,
 };
+use messages::takedown::WaitingShards;
 use s3s::S3Result;
 use types::{BucketId, ObjectKey};
 
@@ -155,6 +156,13 @@ impl Permit<Listing> {
         keys.retain(|key| key.as_str().starts_with(prefix));
         let arrivals = keys.into_iter().map(|key| Arrival { key, content: None });
         self.read(|client, bucket| client.key_histories(bucket.id, arrivals.collect()))
+            .await
+            .map_err(ToS3::to_s3)
+    }
+
+    pub(crate) async fn waiting_shards(&self) -> S3Result<WaitingShards> {
+        assert!(self.target.prefix.is_none(), "they may have any name");
+        self.read(|client, bucket| client.waiting_shards(bucket.id))
             .await
             .map_err(ToS3::to_s3)
     }

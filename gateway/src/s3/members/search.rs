@@ -5,6 +5,7 @@
 
 use super::scanner::Scanner;
 use super::tree::{MemberError, Node, Tree, Unreadable, plain_name};
+use icu_normalizer::ComposingNormalizerBorrowed;
 use messages::metadata::{Erasure, ErasureObstacle};
 use std::collections::BTreeSet;
 
@@ -24,6 +25,8 @@ pub(super) struct Search {
 struct Entry {
     /// Its place in [`Search::names`].
     name: usize,
+    /// As the shard has it.
+    spelled: Vec<u8>,
     range: (u64, u64),
     node: Option<Node>,
     is_link: bool,
@@ -52,7 +55,9 @@ impl Search {
             .into_iter()
             .chain(others.iter().map(String::as_str));
         Scanner::searching(Self {
-            names: names.map(|name| plain_name(name.as_bytes())).collect(),
+            names: names
+                .map(|name| composed(&plain_name(name.as_bytes())))
+                .collect(),
             ..Self::default()
         })
     }
@@ -62,7 +67,8 @@ impl Search {
     }
 
     pub(super) fn see_member(&mut self, name: &[u8], node: Option<&Node>, is_link: bool) {
-        let (first, name) = (self.first.take().unwrap_or(0), plain_name(name));
+        let (first, spelled) = (self.first.take().unwrap_or(0), plain_name(name));
+        let name = composed(&spelled);
         let Some(name) = self.names.iter().position(|known| *known == name) else {
             return;
         };
@@ -71,6 +77,7 @@ impl Search {
             self.is_open = true;
             self.entries.push(Entry {
                 name,
+                spelled,
                 range: (first, first),
                 node: node.cloned(),
                 is_link,
@@ -104,9 +111,19 @@ impl Search {
             obstacle: ErasureObstacle::Linked,
             other_name: name.map(|name| String::from_utf8_lossy(name).into_owned()),
         };
+        // Members whose names differ only in their Unicode form may have other bytes, so both have to be named.
+        let forms = BTreeSet::from_iter(
+            self.entries
+                .iter()
+                .filter(|it| it.name == 0)
+                .map(|it| &*it.spelled),
+        );
+        if forms.len() > self.names.iter().filter(|it| **it == self.names[0]).count() {
+            return Err(linked(forms.first().copied()));
+        }
         let mut offsets = BTreeSet::new();
         for entry in self.entries.iter().filter(|entry| entry.name == 0) {
-            match (&entry.node, tree.member(&self.names[0])) {
+            match (&entry.node, tree.member(&entry.spelled)) {
                 (Some(Node::File(offset, _)), _) => offsets.insert(*offset),
                 (Some(Node::SymbolicLink(_)), Ok((offset, _))) => offsets.insert(offset),
                 // The file of a link may have been erased just before.
@@ -121,7 +138,7 @@ impl Search {
             };
         }
         let is_other = |(name, offset): &(&[u8], u64)| {
-            offsets.contains(offset) && self.names.iter().all(|named| named != name)
+            offsets.contains(offset) && !self.names.contains(&composed(name))
         };
         if let Some((name, _)) = tree.readable().filter(is_other).min() {
             return Err(linked(Some(name)));
@@ -135,6 +152,17 @@ impl Search {
             .all(goes)
             .then_some(())
             .ok_or_else(|| linked(None))
+    }
+}
+
+/// Some systems store a letter and its accent as two characters. Both forms are the same name.
+fn composed(name: &[u8]) -> Vec<u8> {
+    match str::from_utf8(name) {
+        Ok(text) => ComposingNormalizerBorrowed::new_nfc()
+            .normalize(text)
+            .as_bytes()
+            .to_vec(),
+        Err(_) => name.to_vec(),
     }
 }
 

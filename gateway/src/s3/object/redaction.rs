@@ -3,11 +3,11 @@
 //! The member's headers and bytes become one file of zeros, `__erased__`. All other members keep their offsets, so
 //! indexes stay valid. The new version is then searched like the old one, so the receipt rests on what was read.
 
-use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, PUT_OBJECT, versioned};
+use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, LIST_BUCKET, PUT_OBJECT, versioned};
 use crate::checksum::digest::BodyHasher;
 use crate::s3::call::{Call, MAX_BODY_LENGTH, take_turn};
 use crate::s3::dataset::all_names;
-use crate::s3::gate::{Access, Object, Permit};
+use crate::s3::gate::{Access, Listing, Object, Permit};
 use crate::s3::members::Unerasable;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{self, Response};
@@ -24,6 +24,13 @@ use types::attributes::{ChecksumAlgorithm, WritePurpose};
 use types::encryption::ObjectEncryption;
 
 const BLOCK: u64 = 512;
+
+pub(crate) async fn waiting(call: &Call) -> S3Result<Response> {
+    let permit = call
+        .permit(Access::new(LIST_BUCKET, Listing::default()))
+        .await?;
+    Ok(response::json(&json!(permit.waiting_shards().await?)))
+}
 
 /// Reads one version of the shard, if a destruction waits for that. The caller asks again until none is left.
 pub(crate) async fn redact(call: &Call) -> S3Result<Response> {
@@ -56,6 +63,7 @@ pub(crate) async fn redact(call: &Call) -> S3Result<Response> {
         }
         found => {
             let verdict = ShardVerdict {
+                at: pending.at,
                 version: head.version,
                 obstacle: found.err().map(|it| it.obstacle),
             };

@@ -73,7 +73,7 @@ impl Keyring {
                 name,
             },
             SealedAccount::Target { at, sealed } => SealedAccount::Target {
-                sealed: self.seal_target(at, &self.open_target(at, &sealed)?),
+                sealed: self.seal_encoded_target(at, &self.open_encoded_target(at, &sealed)?),
                 at,
             },
         })

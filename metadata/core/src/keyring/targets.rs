@@ -4,8 +4,10 @@ use super::{KeyError, Keyring};
 use bytes::Bytes;
 use messages::copies::CopyHolder;
 use messages::destruction::DestructionTarget;
+use messages::takedown::SumFinding;
 use metadata_state::tables::DestructionRow;
 use seal::access_key::{self, AccountKey, PolicyContext};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use types::codec;
 
@@ -21,34 +23,66 @@ pub struct DestroyedTarget {
     pub equal: EqualVersions,
 }
 
+impl From<DestructionTarget> for DestroyedTarget {
+    fn from(target: DestructionTarget) -> Self {
+        Self {
+            target,
+            copies: Vec::new(),
+            is_complete: false,
+            equal: EqualVersions::default(),
+        }
+    }
+}
+
+/// All that a destruction names. A list is sealed in parts of this form.
+#[derive(Default, Serialize, Deserialize)]
+pub struct NamedTargets {
+    /// In the order of their places.
+    pub targets: Vec<DestroyedTarget>,
+    pub sums: Vec<SumFinding>,
+    /// Object versions that could not be compared with the sums.
+    pub not_checked: u64,
+}
+
 /// The object versions that had the bytes of a record after its erasure.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EqualVersions {
     pub count: u64,
+    /// Those in the bucket of the record come first.
     pub first: Vec<messages::records::RemainingVersion>,
 }
 
 impl Keyring {
     /// Seals a target under the ring key in use, for the number of its destruction and its place there.
-    pub fn seal_target(&self, at: (u64, u32), target: &DestroyedTarget) -> Bytes {
+    pub fn seal_target(&self, at: (u64, u32), target: &impl Serialize) -> Bytes {
+        self.seal_encoded_target(at, &codec::encode(target))
+    }
+
+    pub(super) fn seal_encoded_target(&self, at: (u64, u32), plain: &[u8]) -> Bytes {
         let sealer = AccountKey::derive(&self.current());
-        let plain = codec::encode(target);
         with_context(at, |context| {
-            access_key::seal_policy(&*self.provider, &sealer, context, &plain)
+            access_key::seal_policy(&*self.provider, &sealer, context, plain)
         })
     }
 
-    pub(crate) fn open_target(
+    pub(crate) fn open_target<T: DeserializeOwned>(
         &self,
         at: (u64, u32),
         sealed: &[u8],
-    ) -> Result<DestroyedTarget, KeyError> {
-        let plain = self.open_with_account_key(sealed, |opener| {
+    ) -> Result<T, KeyError> {
+        codec::decode(&self.open_encoded_target(at, sealed)?).map_err(|_| KeyError::Refused)
+    }
+
+    pub(super) fn open_encoded_target(
+        &self,
+        at: (u64, u32),
+        sealed: &[u8],
+    ) -> Result<zeroize::Zeroizing<Vec<u8>>, KeyError> {
+        self.open_with_account_key(sealed, |opener| {
             with_context(at, |context| {
                 access_key::open_policy(&*self.provider, opener, context, sealed)
             })
-        })?;
-        codec::decode(&plain).map_err(|_| KeyError::Refused)
+        })
     }
 }
 

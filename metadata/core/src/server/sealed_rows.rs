@@ -3,10 +3,11 @@
 use super::Core;
 use crate::errors::{report_damaged, unopened};
 use crate::keyring::BucketKey;
-use crate::keyring::targets::DestroyedTarget;
+use crate::keyring::targets::NamedTargets;
 use messages::metadata::{BucketSetting, MetadataError};
+use metadata_state::queries::erasure::targets::targets_from;
 use metadata_state::store::Store;
-use metadata_state::tables::{SEALED_TARGETS, TableKey};
+use metadata_state::tables::{DESTRUCTIONS, SEALED_TARGETS, TableKey};
 use seal::row;
 use std::sync::Arc;
 use types::id::BucketId;
@@ -34,18 +35,41 @@ impl Core {
         document.map_err(|error| report_damaged("a bucket's setting", bucket, error))
     }
 
-    /// The targets of a destruction that are in sealed rows.
-    pub async fn sealed_targets(&self, number: u64) -> Result<Vec<DestroyedTarget>, MetadataError> {
+    /// What a destruction names. Once it has begun, this has what was found about each target.
+    pub async fn named_targets(&self, number: u64) -> Result<NamedTargets, MetadataError> {
         let read = move |store: &Store| {
-            SEALED_TARGETS
-                .entries(store, &number.bytes())
-                .collect::<Result<Vec<_>, _>>()
+            let (mut named, mut sealed) = (NamedTargets::default(), Vec::new());
+            let row = DESTRUCTIONS.get(store, &number)?;
+            match row
+                .as_ref()
+                .filter(|it| !it.unsealed().is_empty() || !it.targets.is_empty())
+            {
+                Some(row) => {
+                    for found in targets_from(store, row, 0) {
+                        named.targets.push(found?.1.into());
+                    }
+                }
+                None => {
+                    sealed = SEALED_TARGETS
+                        .entries(store, &number.bytes())
+                        .collect::<Result<_, _>>()?
+                }
+            }
+            Ok((named, sealed, row.is_some_and(|it| it.list.is_some())))
         };
-        let rows = self.read(read).await?;
-        let keys = &self.keyring;
-        let opened = rows
-            .iter()
-            .map(|(at, sealed)| keys.open_target(*at, sealed));
-        opened.collect::<Result<_, _>>().map_err(unopened)
+        let (mut named, rows, is_list) = self.read(read).await?;
+        for (at, sealed) in rows {
+            if is_list {
+                let part: NamedTargets = self.keyring.open_target(at, &sealed).map_err(unopened)?;
+                named.targets.extend(part.targets);
+                named.sums.extend(part.sums);
+                named.not_checked = named.not_checked.max(part.not_checked);
+            } else {
+                named
+                    .targets
+                    .push(self.keyring.open_target(at, &sealed).map_err(unopened)?);
+            }
+        }
+        Ok(named)
     }
 }

@@ -190,6 +190,17 @@ impl Accounts {
         })
     }
 
+    /// Whose login the encoded arguments of a sign-in renew. A refusal does not say so.
+    pub(crate) async fn holder_of_ticket(&self, arguments: &[u8]) -> Option<String> {
+        let messages::account_calls::sign_in::Arguments { request } =
+            types::codec::decode(arguments).ok()?;
+        let Proof::Ticket(ticket) = request.proof else {
+            return None;
+        };
+        let ticket = self.open_token::<Ticket>(TICKET, &ticket).await.ok()??;
+        Some(format!("{}:{}", ticket.admission.directory, ticket.name))
+    }
+
     async fn verify(&self, proof: &Proof) -> Result<Proven, MetadataError> {
         let (Proof::Password { directory, .. }
         | Proof::Token { directory, .. }

@@ -1,6 +1,7 @@
 //! The steps of an erasure that need the leader: it finds the keys of copies, asks other sites, and seals notes.
 
 use super::Destructions;
+use super::copy_keys::CopyKeys;
 use crate::walker::{Page, Walker, Walks};
 use messages::metadata::MetadataError;
 use metadata_state::command::{EraseStep, TransferCommand};
@@ -9,6 +10,7 @@ use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, r
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{HashedObject, HeadRow};
 use std::collections::BTreeSet;
+use std::task::Poll;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::name::ObjectKey;
@@ -38,7 +40,7 @@ impl Destructions {
     /// Takes one step. Returns whether there was one.
     pub(super) async fn erasure_step(
         &self,
-        walker: &mut Walker<KeyWalk>,
+        (walker, listed): &mut (Walker<KeyWalk>, CopyKeys),
         deadline: Instant,
     ) -> Result<bool, MetadataError> {
         let Some((due, step)) = self.core.read(next_step).await? else {
@@ -64,7 +66,20 @@ impl Destructions {
                 }
             }
             LeaderStep::Name(objects) => {
-                walker.offer(&[objects[0].bucket]);
+                let object = objects[0];
+                if due.is_listed {
+                    match listed.find(&self.core, due.at.0, object).await? {
+                        Poll::Pending => return Ok(true),
+                        Poll::Ready(None) => {}
+                        Poll::Ready(key) => {
+                            return self
+                                .propose_erasure(EraseStep::Name { object, key })
+                                .await
+                                .map(|()| true);
+                        }
+                    }
+                }
+                walker.offer(&[object.bucket]);
                 let search = KeySearch {
                     destructions: self,
                     at: due.at,

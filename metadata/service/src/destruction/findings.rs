@@ -17,16 +17,24 @@ use metadata_state::queries::erasure::record_versions::record_versions;
 use metadata_state::reply::TransferRefusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DESTRUCTIONS, ERASURE_OUTCOMES, OutcomeRow, TableKey};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
 impl Destructions {
-    /// Refuses a record whose key has never had one of its versions: nothing would be erased, and it would count as done.
-    pub(crate) async fn check_record(
+    /// Refuses what cannot be named, and a record whose key has never had one of its versions: nothing would be erased, and it would count as done.
+    pub(crate) async fn check_target(
         &self,
         target: &DestructionTarget,
     ) -> Result<(), MetadataError> {
+        let named = target.clone();
+        if let Some(refusal) = self
+            .core
+            .read_few(move |store| deletion_plan::refusal(store, &named))
+            .await?
+        {
+            return Err(refusal);
+        }
         let DestructionTarget::Record {
             bucket,
             key,
@@ -58,11 +66,17 @@ impl Destructions {
         if !(1..=MAX_RECORD_VERSIONS).contains(&versions.len()) {
             return Err(TransferRefusal::Inexact.into());
         }
-        let known = self.record_versions(bucket, key, versions.clone()).await?;
-        match versions
-            .iter()
-            .find(|id| known.iter().all(|it| it.version != **id))
-        {
+        let unknown = move |store: &Store| {
+            let object = (bucket, key);
+            let mut known = Vec::from_iter(
+                record_versions(store, &object, &versions)?
+                    .iter()
+                    .map(|it| it.version),
+            );
+            known.extend(is_absent(store, &object)?.then_some(ELSEWHERE));
+            Ok(versions.into_iter().find(|id| !known.contains(id)))
+        };
+        match self.core.read(unknown).await? {
             Some(id) => malformed(format!("the object has no version {id}")),
             None => Ok(()),
         }
@@ -79,8 +93,7 @@ impl Destructions {
             .read(move |store| {
                 let object = (bucket, key);
                 let mut known = record_versions(store, &object, &only)?;
-                if feature_level::of_namespace(store)? >= feature_level::WIDE_ERASURES
-                    && heads_of(store, &object).next().transpose()?.is_none()
+                if is_absent(store, &object)?
                     && !counterparts(store, bucket, Some(&object.1))?.is_empty()
                 {
                     known.push(RecordVersion {
@@ -95,20 +108,19 @@ impl Destructions {
             .await
     }
 
-    /// Of the targets whose deletion has ended. Nothing is known about a record from below feature level 9.
+    /// Of the targets whose deletion has ended, by their places. Nothing is known about a record from below feature level 9.
     pub(crate) async fn findings(
         &self,
         number: u64,
-        targets: &[DestructionTarget],
-    ) -> Result<Vec<TargetFinding>, MetadataError> {
-        let (targets, sealed) = (targets.to_vec(), self.core.sealed_targets(number).await?);
+        targets: Vec<DestroyedTarget>,
+    ) -> Result<BTreeMap<u32, TargetFinding>, MetadataError> {
         self.core
             .read(move |store| {
                 let row = DESTRUCTIONS.get(store, &number)?;
                 let ended = row.map_or(0, |row| row.begun.map_or(row.gone, |_| u32::MAX));
-                let found = (0..ended)
-                    .zip(targets)
-                    .map(|(index, it)| finding(store, (number, index), it, &sealed));
+                let found = (0..ended).zip(targets).map(|(index, it)| {
+                    Ok(finding(store, (number, index), it)?.map(|it| (index, it)))
+                });
                 found.filter_map(Result::transpose).collect()
             })
             .await
@@ -119,8 +131,8 @@ impl Destructions {
         &self,
         number: u64,
         findings: &[TargetFinding],
-    ) -> Result<(Vec<BucketId>, Vec<CopyHolder>), MetadataError> {
-        let mut had: Vec<_> = findings
+    ) -> Result<(BTreeSet<BucketId>, Vec<CopyHolder>), MetadataError> {
+        let mut had: BTreeSet<_> = findings
             .iter()
             .flat_map(|it| &it.remaining)
             .map(|it| it.bucket)
@@ -139,6 +151,14 @@ impl Destructions {
             })
             .await
     }
+}
+
+/// Whether a key has nothing here, and can be named nevertheless.
+fn is_absent(store: &Store, object: &(BucketId, ObjectKey)) -> Result<bool, StoreError> {
+    Ok(
+        feature_level::of_namespace(store)? >= feature_level::WIDE_ERASURES
+            && heads_of(store, object).next().transpose()?.is_none(),
+    )
 }
 
 /// The shards that the erasure under way waits for, and then the locked objects.
@@ -168,8 +188,7 @@ pub(crate) fn waiting_objects(store: &Store) -> Result<Vec<DestructionTarget>, S
 fn finding(
     store: &Store,
     at: (u64, u32),
-    target: DestructionTarget,
-    sealed: &[DestroyedTarget],
+    DestroyedTarget { target, equal, .. }: DestroyedTarget,
 ) -> Result<Option<TargetFinding>, StoreError> {
     let (outcome, counts) = match &target {
         DestructionTarget::Record { member, .. } => {
@@ -177,12 +196,8 @@ fn finding(
             else {
                 return Ok(None);
             };
-            if let Some(DestroyedTarget { equal, .. }) =
-                sealed.iter().find(|it| it.target == target)
-            {
-                counts.remaining += equal.count;
-                counts.first_remaining.extend(&equal.first);
-            }
+            counts.remaining += equal.count;
+            counts.first_remaining.extend(&equal.first);
             let outcome = match (counts.remaining, counts.erased, member) {
                 (1.., ..) => TargetOutcome::Outstanding,
                 (0, 0, Some(_)) => TargetOutcome::NotFound,

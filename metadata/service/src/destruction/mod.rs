@@ -1,8 +1,10 @@
 //! Destructions, and erasures of single records. `steps.rs` has their course.
 
+mod copy_keys;
 mod equals;
 mod erasure;
 pub(crate) mod findings;
+mod remains;
 pub(crate) mod replacement;
 mod rewrites;
 pub(crate) mod steps;
@@ -11,9 +13,11 @@ pub(crate) mod targets;
 use crate::keys::Keys;
 use crate::objects::Objects;
 use crate::transfers::Transfers;
+use equals::OpenSearches;
 use jobs::Schedule;
 use metadata_audit::Audit;
 use metadata_core::Core;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use steps::Destruction;
@@ -26,6 +30,7 @@ pub struct Destructions {
     keys: Arc<Keys>,
     objects: Arc<Objects>,
     transfers: Arc<Transfers>,
+    searches: Mutex<OpenSearches>,
 }
 
 impl Destructions {
@@ -42,9 +47,10 @@ impl Destructions {
             keys: Arc::clone(keys),
             objects: Arc::clone(objects),
             transfers: Arc::clone(transfers),
+            searches: Mutex::default(),
         });
         let seldom = Schedule::every(core.config.pace.look_interval());
-        let schedule = seldom.bulk(Duration::from_millis(250));
+        let schedule = seldom.bulk(Duration::from_millis(500));
         core.lead("destruction", schedule, &destructions, Destruction::default);
         core.lead(
             "records of copies",

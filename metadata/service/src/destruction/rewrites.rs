@@ -1,9 +1,11 @@
 //! Tells gateways which version of a shard an erasure waits for, and takes their verdicts.
 
 use super::Destructions;
+use super::findings::waiting_objects;
 use messages::metadata::{MetadataError, PendingRewrite, ShardVerdict};
+use messages::takedown::WaitingShards;
 use metadata_core::errors::unexpected_reply;
-use metadata_state::command::{EraseStep, TransferCommand};
+use metadata_state::command::{Command, DeleteTarget, EraseStep, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::{self, Queued, due_erasure, ready};
@@ -33,8 +35,30 @@ impl Destructions {
         _: ObjectKey,
         _: Option<VersionId>,
     ) -> Result<Option<PendingRewrite>, MetadataError> {
-        let text = "this gateway runs an earlier release, which can miss a member; upgrade it";
-        Err(MetadataError::TransferRefused(text.to_owned()))
+        Err(outdated_gateway())
+    }
+
+    pub(crate) async fn waiting_shards(
+        &self,
+        bucket: BucketId,
+    ) -> Result<WaitingShards, MetadataError> {
+        let mut shards = WaitingShards::default();
+        let read = |store: &Store| Ok((due_erasure(store)?, waiting_objects(store)?));
+        if let (Some(_), waiting) = self.core.read(read).await? {
+            let own = waiting
+                .iter()
+                .filter(|it| it.bucket() == bucket)
+                .filter_map(|it| it.record());
+            shards
+                .keys
+                .extend(own.filter_map(|(key, member)| member.map(|_| key.clone())));
+            shards.has_more = self
+                .transfers
+                .named_records()
+                .await?
+                .has_members_left(bucket);
+        }
+        Ok(shards)
     }
 
     pub(crate) async fn next_rewrite(
@@ -46,22 +70,9 @@ impl Destructions {
         self.core
             .require_level(feature_level::EXACT_ERASURES)
             .await?;
-        let (object, row_key) = (HashedObject::new(bucket, &key), (bucket, key));
+        let row_key = (bucket, key);
         if let Some(verdict) = last {
-            let judged = row_key.clone();
-            // The call may be a repetition.
-            if self
-                .core
-                .read(move |store| queue::is_ready(store, &judged, verdict.version))
-                .await?
-            {
-                // Another site's shard lacks the member, too.
-                if let (None, Some(due)) = (verdict.obstacle, self.core.read(due_erasure).await?) {
-                    self.transfers.forget_held(due.at, verdict.version).await?;
-                }
-                self.propose_erasure(EraseStep::Judge { object, verdict })
-                    .await?;
-            }
+            self.judge(row_key.clone(), verdict).await?;
         }
         let Some((pending, place)) = self
             .core
@@ -91,6 +102,46 @@ impl Destructions {
         };
         Ok(Some(PendingRewrite { dataset, ..pending }))
     }
+
+    async fn judge(
+        &self,
+        shard: (BucketId, ObjectKey),
+        verdict: ShardVerdict,
+    ) -> Result<(), MetadataError> {
+        let object = HashedObject::new(shard.0, &shard.1);
+        let read = move |store: &Store| {
+            Ok((
+                due_erasure(store)?,
+                queue::is_ready(store, &shard, verdict.version)?,
+            ))
+        };
+        let due = match self.core.read(read).await? {
+            (Some(due), true) if due.takes(&verdict) => due,
+            (Some(due), true) if due.is_listed && verdict.at.is_none() => {
+                return Err(outdated_gateway());
+            }
+            // The call is a repetition.
+            _ => return Ok(()),
+        };
+        // Another site's shard lacks the member, too.
+        if verdict.obstacle.is_none() {
+            self.transfers.forget_held(due.at, verdict.version).await?;
+        }
+        self.propose_erasure(EraseStep::Judge { object, verdict })
+            .await?;
+        // Otherwise each member of a list would wait for the leader's next round.
+        if due.is_listed {
+            self.core
+                .propose_raw(Command::DeleteTarget(DeleteTarget { number: due.at.0 }))
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+fn outdated_gateway() -> MetadataError {
+    let text = "this gateway runs an earlier release, which can miss a member; upgrade it";
+    MetadataError::TransferRefused(text.to_owned())
 }
 
 fn find_pending(
@@ -107,8 +158,10 @@ fn find_pending(
                 member,
                 version,
                 dataset: None,
-                other_members: due.other_members,
+                other_members: queue::other_members(store)?,
                 is_rewritten: row.is_rewritten,
+                at: (feature_level::of_namespace(store)? >= feature_level::TAKEDOWN_LISTS)
+                    .then_some(due.at),
             };
             return Ok(Some((pending, place(store, key, version, is_in_bucket)?)));
         }

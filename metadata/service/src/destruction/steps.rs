@@ -16,6 +16,7 @@
 
 use super::Destructions;
 use super::targets::{TargetSearch, UnsealedTarget, unsealed_targets};
+use crate::side_by_side::side_by_side;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::metadata::MetadataError;
@@ -23,10 +24,11 @@ use metadata_core::DELETIONS_HELD;
 use metadata_core::peer_calls::RingErasure;
 use metadata_core::rows::versions;
 use metadata_state::command::{
-    ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep,
+    ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep, ListCommand,
 };
 use metadata_state::queries::datasets::find_dataset;
 use metadata_state::queries::erasure::queue::stale_rows;
+use metadata_state::queries::erasure::targets::has_stale_list;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::ring_seals::{
     OldAccount, has_lost_nothing, keepable_key, old_accounts, old_keys_in_use, open_destruction,
@@ -35,13 +37,15 @@ use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DELETED_BUCKETS, DROPPED_DATASETS, DestructionRow, KekRow, RING_KEY};
+use std::ops::Range;
 use std::sync::Arc;
+use tokio::time::Instant;
 use types::id::BucketId;
 
 /// Most buckets whose key is replaced or wrapped again in one round.
 const BUCKETS_AT_ONCE: usize = 64;
 /// Most rows of users that are sealed again in one round.
-const ROWS_AT_ONCE: usize = 256;
+const ROWS_AT_ONCE: usize = 2048;
 
 const NO_RING_KEY: &str = "the new ring key is not in use yet";
 
@@ -50,14 +54,20 @@ enum DestructionStep {
     Wait(&'static str),
     /// A cancelled erasure has left rows with names.
     ForgetQueue,
+    ForgetList,
     Delete {
         number: u64,
     },
     Seal(Vec<UnsealedTarget>),
+    SealList {
+        number: u64,
+        places: Range<u32>,
+    },
     /// The sweep has not yet removed all rows of deleted buckets.
     AwaitSweep,
     Begin {
         number: u64,
+        has_list: bool,
     },
     Replace {
         ring: u32,
@@ -76,7 +86,13 @@ impl Job<Destructions> for Destruction {
         turn: &Turn,
     ) -> Result<Outcome, Failure> {
         let step = destructions.core.read(due_step).await?;
-        destructions.note_targets(&mut self.0).await?;
+        destructions.searches.lock().forget_idle();
+        if !destructions
+            .note_targets(&mut self.0, turn.deadline())
+            .await?
+        {
+            return Ok(Outcome::More);
+        }
         let Some(step) = step else {
             return Ok(Outcome::Idle);
         };
@@ -89,6 +105,13 @@ impl Job<Destructions> for Destruction {
                     .await?;
             }
             DestructionStep::ForgetQueue => destructions.propose_erasure(EraseStep::Forget).await?,
+            DestructionStep::ForgetList => destructions.forget_list(turn.deadline()).await?,
+            DestructionStep::SealList { number, places } => {
+                turn.report("searches for equal objects");
+                destructions
+                    .seal_list(number, places, &mut self.0.remains, turn.deadline())
+                    .await?;
+            }
             DestructionStep::Seal(targets) => {
                 turn.report("searches for copies");
                 destructions
@@ -98,7 +121,10 @@ impl Job<Destructions> for Destruction {
             DestructionStep::AwaitSweep => {
                 turn.report("the rows of deleted buckets are being removed")
             }
-            DestructionStep::Begin { number } => {
+            DestructionStep::Begin { number, has_list } => {
+                if has_list {
+                    destructions.record_deleted(number).await;
+                }
                 destructions.begin_destruction_of_keys(number).await?;
                 return Ok(Outcome::waiting(NO_RING_KEY));
             }
@@ -109,7 +135,7 @@ impl Job<Destructions> for Destruction {
             }
             DestructionStep::Replace { buckets, rows, .. } => {
                 turn.report("replaces keys");
-                let has_more = buckets.len() == BUCKETS_AT_ONCE;
+                let has_more = buckets.len() == BUCKETS_AT_ONCE || rows.len() == ROWS_AT_ONCE;
                 destructions.replace_keys(buckets, rows, turn).await?;
                 if !has_more {
                     return Ok(Outcome::waiting(
@@ -123,6 +149,16 @@ impl Job<Destructions> for Destruction {
 }
 
 impl Destructions {
+    async fn forget_list(&self, deadline: Instant) -> Result<(), MetadataError> {
+        loop {
+            self.propose_destruction(DestructionCommand::List(ListCommand::Forget))
+                .await?;
+            if Instant::now() >= deadline || !self.core.read(has_stale_list).await? {
+                return Ok(());
+            }
+        }
+    }
+
     async fn begin_destruction_of_keys(&self, number: u64) -> Result<(), MetadataError> {
         self.transfers.release_requests().await?;
         self.transfers.forget_sought().await?;
@@ -147,19 +183,21 @@ impl Destructions {
         for left in join_all(leaving).await {
             left?;
         }
+        let mut commands = Vec::new();
         for old in rows {
             match self.core.keyring.reseal_account(&old) {
-                Ok(now) => {
-                    let reseal = ClusterCommand::ResealAccount { was: old.row, now };
-                    self.core.propose(Command::Cluster(reseal)).await?;
-                }
+                Ok(now) => commands.push(ClusterCommand::ResealAccount { was: old.row, now }),
                 Err(error) => {
                     tracing::error!(%error, owner = old.owner, "a key or policy does not open: nothing is destroyed until it is removed");
                     turn.fail("a key or policy does not open; the leader's log names its owner");
                 }
             }
         }
-        Ok(())
+        side_by_side(&commands, |it| {
+            self.core.propose(Command::Cluster(it.clone()))
+        })
+        .await
+        .map(drop)
     }
 
     /// Puts a bucket under the ring key in use. Its own key stays only if that opens nothing that is gone.
@@ -205,6 +243,9 @@ fn due_step(store: &Store) -> Result<Option<DestructionStep>, StoreError> {
     if !stale_rows(store)?.is_empty() {
         return Ok(Some(DestructionStep::ForgetQueue));
     }
+    if has_stale_list(store)? {
+        return Ok(Some(DestructionStep::ForgetList));
+    }
     let Some((number, row)) = open_destruction(store)? else {
         return Ok(None);
     };
@@ -240,12 +281,20 @@ fn step_before_beginning(
     let unsealed = unsealed_targets(store, number, row)?;
     Ok(if !unsealed.is_empty() {
         DestructionStep::Seal(unsealed)
-    } else if row.next_target().is_some() {
+    } else if !row.is_deleted() {
         DestructionStep::Delete { number }
+    } else if !row.unsealed().is_empty() {
+        DestructionStep::SealList {
+            number,
+            places: row.unsealed(),
+        }
     } else if has_rows_of_deleted_buckets(store)? {
         DestructionStep::AwaitSweep
     } else {
-        DestructionStep::Begin { number }
+        DestructionStep::Begin {
+            number,
+            has_list: row.list.is_some(),
+        }
     })
 }
 

@@ -5,8 +5,10 @@
 //! other targets are searched afterwards, when nobody can copy them any more.
 
 use super::Destructions;
-use super::equals::EqualSearch;
+use super::copy_keys::CopyKeys;
 use super::erasure::KeyWalk;
+use super::remains::Remains;
+use crate::transfers::held_requests::Noting;
 use crate::walker::Walker;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
@@ -17,7 +19,6 @@ use metadata_state::command::{Command, DeleteTarget, DestructionCommand, Namespa
 use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, dead_records};
 use metadata_state::queries::deletion_plan;
-use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, DestructionRow, SEALED_TARGETS};
 use std::sync::Arc;
@@ -39,28 +40,38 @@ pub(super) struct UnsealedTarget {
 #[derive(Default)]
 pub(crate) struct TargetSearch {
     copies: Option<((u64, u32), CopySearch)>,
-    keys: Walker<KeyWalk>,
-    /// The destruction whose versions are noted for the next search.
-    noted: Option<u64>,
-    equals: EqualSearch,
+    keys: (Walker<KeyWalk>, CopyKeys),
+    noting: Option<Noting>,
+    /// The place of the first target whose versions are not noted.
+    unnoted: Option<u32>,
+    pub(super) remains: Remains,
 }
 
 impl Destructions {
-    /// Notes the versions of a new destruction, or forgets those of a cancelled one.
-    pub(super) async fn note_targets(&self, state: &mut TargetSearch) -> Result<(), MetadataError> {
-        match self.core.read(open_destruction).await?.map(|it| it.0) {
-            open if open == state.noted => {}
-            None => {
+    /// Notes the versions of a new destruction for a while, or forgets those of a cancelled one. Returns whether that is done.
+    pub(super) async fn note_targets(
+        &self,
+        state: &mut TargetSearch,
+        deadline: Instant,
+    ) -> Result<bool, MetadataError> {
+        let noting = self.core.read(Noting::due).await?;
+        if noting != state.noting {
+            if noting.is_none() {
                 self.transfers.forget_sought().await?;
-                state.noted = None;
             }
-            open if self.note_sought().await? => {
-                self.transfers.hold_requests().await?;
-                state.noted = open;
-            }
-            Some(_) => {}
+            *state = TargetSearch {
+                noting,
+                unnoted: Some(0),
+                ..TargetSearch::default()
+            };
         }
-        Ok(())
+        while let Some(first) = state.unnoted {
+            state.unnoted = self.transfers.note_approved(first).await?;
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        Ok(state.unnoted.is_none())
     }
 
     /// Deletes what the operators have named, for a while.
@@ -71,24 +82,29 @@ impl Destructions {
         deadline: Instant,
     ) -> Result<(), MetadataError> {
         let delete = Command::DeleteTarget(DeleteTarget { number });
-        let mut deletes = true;
-        while deletes {
+        loop {
             if !self.erasure_step(&mut state.keys, deadline).await? {
                 self.core.propose(delete.clone()).await?;
                 let row = self
                     .core
-                    .read(move |store| DESTRUCTIONS.get(store, &number));
-                deletes = row.await?.is_some_and(|row| row.next_target().is_some());
+                    .read_few(move |store| DESTRUCTIONS.get(store, &number));
+                if let Some(row) = row.await?.filter(DestructionRow::is_deleted) {
+                    // A gateway's verdict may end a list, so that is recorded when the destruction begins.
+                    if row.list.is_none() {
+                        self.record_deleted(number).await;
+                    }
+                    return Ok(());
+                }
             }
             if Instant::now() >= deadline {
-                break;
+                return Ok(());
             }
         }
-        if !deletes {
-            tracing::warn!(number, "what the operators have named is deleted");
-            self.audit.record_deleted_targets(number).await;
-        }
-        Ok(())
+    }
+
+    pub(super) async fn record_deleted(&self, number: u64) {
+        tracing::warn!(number, "what the operators have named is deleted");
+        self.audit.record_deleted_targets(number).await;
     }
 
     /// Searches for the copies of these targets for a while, and seals each one whose search is done.
@@ -107,12 +123,12 @@ impl Destructions {
             let is_exact = is_searchable && !target.versions().is_empty();
             if is_exact
                 && !self
-                    .search_equals(at.0, &mut state.equals, deadline)
+                    .search_remains(at.0, &mut state.remains, deadline)
                     .await?
             {
                 return Ok(());
             }
-            let equal = state.equals.found.get(&at.1).filter(|_| is_exact).cloned();
+            let equal = state.remains.equal.get(&at.1).filter(|_| is_exact).cloned();
             let search = match state.copies.take().filter(|(of, _)| *of == at) {
                 Some((_, search)) => search,
                 // An erasure has followed the copies itself.
@@ -207,7 +223,7 @@ pub(super) fn unsealed_targets(
     if feature_level::of_cluster(store)? < feature_level::SEALED_TARGETS {
         return Ok(unsealed);
     }
-    let is_deleted = row.next_target().is_none();
+    let is_deleted = row.is_deleted();
     for destruction in DESTRUCTIONS.entries(store, &[]) {
         let (of, destruction) = destruction?;
         for (index, target) in (0..).zip(destruction.targets) {

@@ -324,7 +324,7 @@ async fn serve(
         return misdirected(node.leadership());
     }
     let relabellings = server.core.buckets.relabellings();
-    let audited = match server.audit.begin_audit(caller, path, body).await {
+    let mut audited = match server.audit.begin_audit(caller, path, body).await {
         Ok(audited) => audited,
         Err(MetadataError::Unavailable(_)) if !leads && !of_every_server => {
             return misdirected(node.leadership());
@@ -393,6 +393,11 @@ async fn serve(
                     .health
                     .record_change(caller, call, body, &encoded)
                     .await;
+            }
+            if path == account_calls::sign_in::PATH
+                && let Some(person) = server.accounts.holder_of_ticket(body).await
+            {
+                audited.name_person(&person);
             }
             let encoded = server.audit.finish_audit(audited, encoded).await;
             if !leads

@@ -67,6 +67,7 @@ impl CallingOperator {
             ApprovalSubject::Site { .. }
             | ApprovalSubject::Export(_)
             | ApprovalSubject::Directory { .. }
+            | ApprovalSubject::EraseList { .. }
             | ApprovalSubject::GiveUp { .. } => true,
             ApprovalSubject::Destroy { targets, .. } => {
                 targets.iter().any(DestructionTarget::is_record)

@@ -4,6 +4,7 @@ use super::CallingOperator;
 use super::destruction::metadata_nodes;
 use crate::destruction::findings::waiting_objects;
 use crate::keys::reseal_walk::resealing_walks;
+use crate::side_by_side::side_by_side;
 use messages::copies::{
     CopiedObject, CopyHolder, CopyPage, CopyPosition, EqualPage, KeySearch, UNKNOWN_COPIES,
 };
@@ -13,11 +14,14 @@ use messages::destruction::{
 };
 use messages::metadata::MetadataError;
 use messages::records::{RecordVersion, TargetOutcome};
+use messages::takedown::{ListEntry, ListSummary};
 use metadata_core::errors::unexpected_reply;
-use metadata_core::keyring::targets::DestroyedTarget;
+use metadata_core::keyring::targets::{DestroyedTarget, NamedTargets};
 use metadata_state::apply::deletion_obstacle;
-use metadata_state::command::DestructionCommand;
+use metadata_state::command::{DestructionCommand, ListCommand};
+use metadata_state::feature_level;
 use metadata_state::queries::copies::CopySearch;
+use metadata_state::queries::erasure::targets::next_target;
 use metadata_state::queries::ring_seals::{
     is_ready_to_erase, old_accounts, old_bucket_keys, old_named_keys,
 };
@@ -36,6 +40,9 @@ use types::name::ObjectKey;
 /// How long one call counts what would be deleted.
 const COUNTING: Duration = Duration::from_millis(500);
 
+/// A receipt names no further remaining versions, so that it fits into one response.
+const MAX_REMAINING: usize = 50_000;
+
 messages::destruction_calls!(answered by CallingOperator);
 
 impl CallingOperator {
@@ -45,28 +52,73 @@ impl CallingOperator {
         after_ms: u64,
         targets: Vec<DestructionTarget>,
     ) -> Result<DestructionRequest, MetadataError> {
-        let by = self.number;
-        // Without its key file a server cannot erase anything.
-        self.registrar.require_config()?;
         for target in &targets {
-            self.server().destructions.check_record(target).await?;
+            self.server().destructions.check_target(target).await?;
         }
-        let named = targets.clone();
-        let check = move |store: &Store| {
-            for target in &named {
-                if let Some(refusal) = deletion_plan::refusal(store, target)? {
-                    return Ok(Err(refusal));
-                }
-            }
-            Ok(Ok(()))
-        };
-        self.server().read(check).await??;
         let ask = DestructionCommand::Ask {
-            by,
+            by: self.number,
             reason: reason.clone(),
             after_ms,
             targets,
         };
+        self.ask_to_destroy(ask, &reason, after_ms).await
+    }
+
+    async fn add_to_list(
+        &self,
+        before: ListSummary,
+        entries: Vec<ListEntry>,
+    ) -> Result<(), MetadataError> {
+        self.server()
+            .core
+            .require_level(feature_level::TAKEDOWN_LISTS)
+            .await?;
+        let destructions = &self.server().destructions;
+        side_by_side(&entries, |entry| async move {
+            match entry {
+                ListEntry::Record(target) => destructions.check_target(target).await,
+                ListEntry::Sum(_) => Ok(()),
+            }
+        })
+        .await?;
+        destructions
+            .propose_destruction(DestructionCommand::List(ListCommand::Add {
+                before,
+                entries,
+            }))
+            .await
+            .map(drop)
+    }
+
+    async fn destroy_list(
+        &self,
+        reason: String,
+        after_ms: u64,
+        list: ListSummary,
+    ) -> Result<DestructionRequest, MetadataError> {
+        self.server()
+            .core
+            .require_level(feature_level::TAKEDOWN_LISTS)
+            .await?;
+        let ask = ListCommand::Ask {
+            by: self.number,
+            reason: reason.clone(),
+            after_ms,
+            list,
+        };
+        self.ask_to_destroy(DestructionCommand::List(ask), &reason, after_ms)
+            .await
+    }
+
+    async fn ask_to_destroy(
+        &self,
+        ask: DestructionCommand,
+        reason: &str,
+        after_ms: u64,
+    ) -> Result<DestructionRequest, MetadataError> {
+        let by = self.number;
+        // Without its key file a server cannot erase anything.
+        self.registrar.require_config()?;
         match self.server().destructions.propose_destruction(ask).await? {
             Reply::Done => {
                 tracing::warn!(
@@ -75,9 +127,8 @@ impl CallingOperator {
                     after_ms,
                     "two operators want what was deleted to be destroyed"
                 );
-                // The leader's rounds repeat this.
-                let held = self.server().transfers.hold_requests().await;
-                if let Err(error) = held.and(self.server().destructions.note_sought().await) {
+                // The leader's rounds repeat this, and go on with the rest of a list.
+                if let Err(error) = self.server().transfers.note_approved(0).await {
                     tracing::warn!(%error, "noting the approved object versions failed");
                 }
                 Ok(DestructionRequest::Approved)
@@ -145,12 +196,12 @@ impl CallingOperator {
 
     async fn find_equal(
         &self,
-        records: Vec<DestructionTarget>,
+        entries: Vec<ListEntry>,
         from: Option<CopyPosition>,
     ) -> Result<EqualPage, MetadataError> {
         self.server()
             .destructions
-            .find_equal(records, from, Instant::now() + COUNTING)
+            .find_equal(entries, from, Instant::now() + COUNTING)
             .await
     }
 
@@ -192,16 +243,16 @@ impl CallingOperator {
             one.progress =
                 (walks.into_iter()).max_by_key(|walk| walk.seconds_left.unwrap_or(u64::MAX));
         }
-        for one in all.iter_mut().filter(|one| one.targets.is_empty()) {
-            let sealed = self.server().core.sealed_targets(one.number).await?;
-            one.targets = sealed.into_iter().map(|sealed| sealed.target).collect();
-        }
-        for one in &mut all {
+        for one in all.iter_mut().filter(|one| one.list.is_none()) {
+            let named = self.server().core.named_targets(one.number).await?.targets;
+            one.targets = named.iter().map(|it| it.target.clone()).collect();
             one.findings = self
                 .server()
                 .destructions
-                .findings(one.number, &one.targets)
-                .await?;
+                .findings(one.number, named)
+                .await?
+                .into_values()
+                .collect();
         }
         Ok(all)
     }
@@ -235,29 +286,26 @@ impl CallingOperator {
             let text = "there is a receipt once the destruction is done".to_owned();
             return Err(MetadataError::MembersUnchanged(text));
         };
-        let sealed = self.server().core.sealed_targets(number).await?;
-        let is_searched = row.targets.is_empty() && !sealed.is_empty();
-        let unknown_copies = match is_searched && sealed.iter().all(|one| one.is_complete) {
+        let NamedTargets {
+            targets: sealed,
+            sums,
+            not_checked,
+        } = self.server().core.named_targets(number).await?;
+        let unknown_copies = match !sealed.is_empty() && sealed.iter().all(|one| one.is_complete) {
             true => format!("{UNKNOWN_COPIES}; copies of what users have deleted themselves"),
             false => {
                 "any: copies of the deleted data were not searched, or not all are named".to_owned()
             }
         };
         let mut copies = remaining_copies(&sealed);
-        let mut targets: Vec<_> = match is_searched {
-            true => sealed.into_iter().map(|one| one.target).collect(),
-            false => row.targets,
-        };
-        let mut findings = self
-            .server()
-            .destructions
-            .findings(number, &targets)
-            .await?;
+        let mut targets: Vec<_> = sealed.iter().map(|one| one.target.clone()).collect();
+        let mut findings = self.server().destructions.findings(number, sealed).await?;
         self.server()
             .transfers
-            .add_sites(number, &targets, &mut findings)
+            .add_sites(number, &mut findings)
             .await?;
-        let (had, holders) = self
+        let mut findings = Vec::from_iter(findings.into_values());
+        let (mut had, holders) = self
             .server()
             .destructions
             .buckets_of_records(number, &findings)
@@ -267,12 +315,20 @@ impl CallingOperator {
                 .into_iter()
                 .filter(|it| !targets.iter().any(|all| all.is_bucket(it.id))),
         );
-        let named = targets.iter().map(DestructionTarget::bucket).chain(had);
+        had.extend(targets.iter().map(DestructionTarget::bucket));
         let (exports, received_from) = self
             .server()
             .transfers
-            .copies_at_sites(named.collect())
+            .copies_at_sites(had.into_iter().collect())
             .await?;
+        if row.list.is_some() {
+            targets.clear();
+            let mut room = MAX_REMAINING;
+            for finding in &mut findings {
+                finding.remaining.truncate(room);
+                room -= finding.remaining.len();
+            }
+        }
         // Earlier builds call each of these destroyed.
         targets.retain(|target| {
             let found = findings.iter().find(|it| it.target == *target);
@@ -290,6 +346,9 @@ impl CallingOperator {
             removed_servers: removed_servers.into_iter().collect(),
             targets,
             findings,
+            list: row.list,
+            sums,
+            not_checked,
             old_recovery_keys: row.old_recovery_keys,
             uncleared_disks: row.uncleared_disks,
             copies: copies.into_iter().collect(),
@@ -328,6 +387,7 @@ fn read_destructions(store: &Store) -> Result<Vec<Destruction>, StoreError> {
             erased: row.erased,
             targets: row.targets,
             findings: Vec::new(),
+            list: row.list,
         })
     })
     .collect()
@@ -337,7 +397,7 @@ fn stage(store: &Store, number: u64, row: &DestructionRow) -> Result<Destruction
     let Some((_, renewed)) = row.begun else {
         let now_ms = cluster_time_ms(store)?;
         let left_ms = row.begins_ms.saturating_sub(now_ms);
-        return Ok(match row.next_target() {
+        return Ok(match next_target(store, row)? {
             _ if row.needs_new_approval() => DestructionStage::Deleting {
                 gone: row.gone.into(),
                 obstacle: TransferRefusal::Inexact.to_string(),
@@ -345,10 +405,15 @@ fn stage(store: &Store, number: u64, row: &DestructionRow) -> Result<Destruction
             },
             Some(target) if left_ms == 0 => DestructionStage::Deleting {
                 gone: row.gone.into(),
-                obstacle: deletion_obstacle(store, target)?
+                obstacle: deletion_obstacle(store, &target)?
                     .map(|refusal| refusal.to_string())
                     .unwrap_or_default(),
                 waiting: waiting_objects(store)?,
+            },
+            None if left_ms == 0 && row.list.is_some() => DestructionStage::Deleting {
+                gone: row.gone.into(),
+                obstacle: String::new(),
+                waiting: Vec::new(),
             },
             _ => DestructionStage::Waiting { left_ms },
         });

@@ -3,9 +3,10 @@
 use super::CallingOperator;
 use messages::metadata::MetadataError;
 use messages::recovery::RecoveryPublicKey;
-use messages::sites::{ExportScope, Site, SiteIdentity, SitesReport};
+use messages::sites::{ExportScope, RequestedErasure, Site, SiteIdentity, SitesReport};
 use metadata_state::command::TransferCommand;
 use types::id::BucketId;
+use types::id::ErasureRequestId;
 
 messages::site_calls!(answered by CallingOperator);
 
@@ -46,6 +47,17 @@ impl CallingOperator {
             .propose_transfer(TransferCommand::Withdraw { bucket, site })
             .await
             .map(drop)
+    }
+
+    async fn requested_erasures(
+        &self,
+        bucket: BucketId,
+        from: Option<ErasureRequestId>,
+    ) -> Result<(Vec<RequestedErasure>, Option<ErasureRequestId>), MetadataError> {
+        self.server()
+            .transfers
+            .open_requests_from(bucket, from)
+            .await
     }
 
     async fn decline_erasures(&self, bucket: BucketId) -> Result<(), MetadataError> {

@@ -14,31 +14,12 @@ use metadata_state::tables::{DESTRUCTIONS, SITE_SECRETS, SITES, SiteSecret};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use types::id::BucketId;
-use types::name::ObjectKey;
 use types::{ClusterId, codec};
 
-/// The most erasures that one header names: as many as one destruction. With the longest names they leave room for a card.
+/// The most erasures that one header names: as many as a destruction without a list. With the longest names they leave room for a card.
 pub(super) const MAX_ERASURES: usize = 100;
 /// The longest row of requested erasures. Later ones wait for room, and their transfer with them.
 const MAX_REQUEST_BYTES: usize = 100 << 10;
-
-/// A record that a destruction here names.
-pub(crate) struct NamedRecord {
-    /// The number of the destruction, and the record's place there.
-    pub(crate) at: (u64, u32),
-    pub(crate) target: DestructionTarget,
-    /// The destruction has got past this record.
-    pub(crate) has_deleted: bool,
-    pub(crate) is_done: bool,
-}
-
-impl NamedRecord {
-    /// Whether it is this record, or all of its shard.
-    pub(super) fn takes(&self, of: BucketId, name: &ObjectKey, wanted: Option<&String>) -> bool {
-        matches!(&self.target, DestructionTarget::Record { bucket, key, member, .. }
-            if (*bucket, key) == (of, name) && (member.is_none() || member.as_ref() == wanted))
-    }
-}
 
 impl Transfers {
     /// The destructions that the next header for a site tells of. Those that do not fit wait for the header after it.
@@ -94,18 +75,13 @@ impl Transfers {
             return Ok(Vec::new());
         }
         let mut all = BTreeSet::new();
-        for NamedRecord { at, target, .. } in self.erased_records().await? {
-            if target.is_inexact()
-                && let DestructionTarget::Record {
-                    bucket,
-                    key,
-                    member,
-                    ..
-                } = target
-                && bucket == of
-            {
-                all.insert((at.0, key, member, false));
-            }
+        for it in self.named_records().await?.of(of, None) {
+            let inexact = it
+                .named
+                .target
+                .record()
+                .filter(|_| it.named.target.is_inexact());
+            all.extend(inexact.map(|(key, member)| (it.at.0, key.clone(), member.cloned(), false)));
         }
         let exact = self.outgoing_requests(Some(of)).await?.into_iter();
         let exact = exact.filter(|it| it.to == to).map(|it| it.request);
@@ -117,31 +93,8 @@ impl Transfers {
             destruction,
             is_exact,
         };
-        Ok(told.map(record).collect())
-    }
-
-    /// The oldest first.
-    pub(super) async fn erased_records(&self) -> Result<Vec<NamedRecord>, MetadataError> {
-        let all = self.core.read(|store| {
-            DESTRUCTIONS
-                .entries(store, &[])
-                .collect::<Result<Vec<_>, _>>()
-        });
-        let mut records = Vec::new();
-        for (number, mut row) in all.await? {
-            if row.targets.is_empty() {
-                let sealed = self.core.sealed_targets(number).await?;
-                row.targets.extend(sealed.into_iter().map(|it| it.target));
-            }
-            let named = (0..).zip(row.targets).filter(|(_, it)| it.is_record());
-            records.extend(named.map(|(index, target)| NamedRecord {
-                at: (number, index),
-                target,
-                has_deleted: row.begun.is_some() || index < row.gone,
-                is_done: row.ended.is_some(),
-            }));
-        }
-        Ok(records)
+        // Only letters carry all of a list.
+        Ok(told.take(MAX_ERASURES + 1).map(record).collect())
     }
 
     /// 0: none is done.
@@ -173,29 +126,26 @@ impl Transfers {
         mut asked: Vec<RequestedErasure>,
     ) -> Result<Vec<RequestedErasure>, MetadataError> {
         if !asked.is_empty() {
-            let mut named = self.erased_records().await?;
-            // One that has to be approved again erases nothing.
-            named.retain(|it| it.has_deleted || !it.target.is_inexact());
+            let named = self.named_records().await?;
             asked.retain(|one| {
-                let DestructionTarget::Record {
-                    bucket,
-                    key,
-                    member,
-                    ..
-                } = &one.target
-                else {
-                    return false;
-                };
-                !named
-                    .iter()
-                    .any(|it| it.at.0 > one.after && it.takes(*bucket, key, member.as_ref()))
+                let taking = one
+                    .target
+                    .record()
+                    .map(|record| named.taking(one.target.bucket(), record, one.after));
+                // One that has to be approved again erases nothing.
+                taking.is_some_and(|all| {
+                    all.iter()
+                        .all(|it| !it.has_deleted && it.named.target.is_inexact())
+                })
             });
         }
         Ok(asked)
     }
 
-    /// Both kinds of requests that wait for the operators here.
-    pub(super) async fn requested_erasures(&self) -> Result<Vec<RequestedErasure>, MetadataError> {
+    /// Both kinds of requests that wait for the operators here, and how many more may wait.
+    pub(super) async fn requested_erasures(
+        &self,
+    ) -> Result<(Vec<RequestedErasure>, usize), MetadataError> {
         let mut all = Vec::new();
         for bucket in self
             .core
@@ -204,7 +154,7 @@ impl Transfers {
         {
             all.extend(self.erasures_asked_in(bucket).await?.1);
         }
-        let mut all = self.without_followed(all).await?;
+        let (mut all, mut more) = (self.without_followed(all).await?, 0);
         for bucket in self
             .core
             .read(|store| buckets_with(store, SiteSecret::INCOMING))
@@ -212,21 +162,24 @@ impl Transfers {
         {
             match self.open_requests(bucket).await {
                 Err(MetadataError::NoSuchBucket) => {}
-                open => all.extend(open?),
+                open => {
+                    let (first, others) = open?;
+                    all.extend(first);
+                    more += others;
+                }
             }
         }
-        Ok(all)
+        Ok((all, more))
     }
 
     /// The same for one bucket. It reads no requests of other buckets, which may be many, or damaged.
     pub(super) async fn requested_erasures_in(
         &self,
         bucket: BucketId,
-    ) -> Result<Vec<RequestedErasure>, MetadataError> {
+    ) -> Result<(Vec<RequestedErasure>, usize), MetadataError> {
         let by_key = self.erasures_asked_in(bucket).await?.1;
-        let mut all = self.without_followed(by_key).await?;
-        all.extend(self.open_requests(bucket).await?);
-        Ok(all)
+        let (exact, more) = self.open_requests(bucket).await?;
+        Ok(([self.without_followed(by_key).await?, exact].concat(), more))
     }
 
     /// Keeps what a header asks the operators here to erase, unless its mail says that more exactly.

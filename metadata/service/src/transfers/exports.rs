@@ -261,7 +261,7 @@ impl Transfers {
             .await?;
         erasures.truncate(MAX_ERASURES);
         let contents = TransferContents {
-            mail: self.mail_for(bucket, &allowed.site).await?,
+            mail: self.some_mail_for(bucket, &allowed.site).await?,
             sender,
             record: row.record.clone(),
             prefix: dataset.prefix,

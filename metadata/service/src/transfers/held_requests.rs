@@ -1,18 +1,26 @@
 //! Notes which object an approved version is, for as long as its erasure waits.
 //!
 //! Its owner may delete it meanwhile. Other sites then still have it, and only this note can say what to ask them for,
-//! or recognise it when they send it again.
+//! or recognise it when they send it again. The note is *held* until the erasure sees the version. It is also *sought* until
+//! equal objects were searched.
 
 use super::Transfers;
 use super::outgoing_requests::Subject;
+use crate::side_by_side::side_by_side;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{MetadataError, RecordIdentity};
 use messages::records::ELSEWHERE;
-use metadata_state::queries::erasure::queue::due_erasure;
+use messages::takedown::{ListedSum, PAGE_ENTRIES};
+use metadata_state::feature_level;
+use metadata_state::queries::erasure::targets::{records_of, targets_from};
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::queries::versions::find_object;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{DESTRUCTIONS, SITE_SECRETS, SITES, SiteSecret};
+use metadata_state::tables::{
+    BUCKETS, DESTRUCTIONS, DestructionRow, ERASURE_OUTCOMES, SITE_SECRETS, SITES, SiteSecret,
+};
+use std::collections::BTreeMap;
+use types::attributes::{Attributes, ChecksumAlgorithm, ChecksumKind};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
@@ -25,36 +33,80 @@ pub(crate) struct ApprovedVersion {
     pub(crate) version: VersionId,
 }
 
+/// Which notes the destruction needs that has not begun.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Noting {
+    number: u64,
+    holds: bool,
+    seeks: bool,
+}
+
+impl Noting {
+    pub(crate) fn due(store: &Store) -> Result<Option<Self>, StoreError> {
+        let holds = SITES.scan(store, &[]).next().transpose()?.is_some();
+        let seeks = feature_level::of_namespace(store)? >= feature_level::WIDE_ERASURES;
+        let open = open_destruction(store)?.filter(|(_, row)| row.begun.is_none());
+        Ok(open.map(|(number, _)| Self {
+            number,
+            holds,
+            seeks,
+        }))
+    }
+}
+
 impl Transfers {
-    /// Repeating this changes nothing.
-    pub(crate) async fn hold_requests(&self) -> Result<(), MetadataError> {
-        for it in self.core.read(unheld).await? {
-            let (object, version) = (it.object.clone(), it.version);
-            let head = self
-                .core
-                .read(move |store| find_object(store, &object, version));
-            let (bucket, key) = it.object;
-            let record = match head.await?.filter(|head| !head.is_note()) {
-                Some(head) => match self.objects.attributes(bucket, &key, &head).await {
-                    // The other versions still need their notes.
-                    Err(MetadataError::RowDamaged) => continue,
-                    attributes => RecordIdentity::of(head.length.get(), &attributes?, Vec::new()),
-                },
-                None if version == ELSEWHERE => RecordIdentity::default(),
-                None => continue,
-            };
-            let subject = Subject {
-                at: it.at,
-                bucket,
-                key,
-                member: it.member,
-                version,
-                record,
-            };
-            self.add_site_secret(&row_name(it.at, version), &subject)
-                .await?;
-        }
-        Ok(())
+    /// Notes the versions of some records from a place on, and returns where to go on. Repeating this changes nothing.
+    pub(crate) async fn note_approved(&self, first: u32) -> Result<Option<u32>, MetadataError> {
+        let (missing, next) = self
+            .core
+            .read(move |store| missing_notes(store, first))
+            .await?;
+        side_by_side(&missing, |(name, version)| async move {
+            match self.subject(version).await? {
+                Some(subject) => self.add_site_secret(name, &subject).await,
+                None => Ok(()),
+            }
+        })
+        .await?;
+        Ok(next)
+    }
+
+    /// `None`: nothing can be known about its bytes. The note of an erased object stands for them.
+    pub(crate) async fn subject(
+        &self,
+        of: &ApprovedVersion,
+    ) -> Result<Option<Subject>, MetadataError> {
+        let ApprovedVersion {
+            at,
+            object,
+            member,
+            version,
+        } = of.clone();
+        let (bucket, key) = object.clone();
+        let found = self.core.read_few(move |store| {
+            Ok(find_object(store, &object, version)?.zip(BUCKETS.get(store, &bucket)?))
+        });
+        let mut subject = Subject {
+            at,
+            bucket,
+            key,
+            member,
+            version,
+            record: RecordIdentity::default(),
+            tenant: None,
+            sums: Vec::new(),
+        };
+        let Some((head, row)) = found.await? else {
+            return Ok((version == ELSEWHERE).then_some(subject));
+        };
+        let attributes = match self.objects.attributes(bucket, &subject.key, &head).await {
+            // The other versions still need their notes.
+            Err(MetadataError::RowDamaged) => return Ok(None),
+            attributes => attributes?,
+        };
+        subject.record = RecordIdentity::of(head.length.get(), &attributes, Vec::new());
+        (subject.tenant, subject.sums) = (Some(row.bucket.tenant), sums_of(&attributes));
+        Ok(Some(subject))
     }
 
     /// For a version that the erasure has seen itself.
@@ -63,18 +115,20 @@ impl Transfers {
         at: (u64, u32),
         version: VersionId,
     ) -> Result<(), MetadataError> {
-        self.remove_site_secret(&row_name(at, version)).await
+        self.remove_site_secret(&row_name(SiteSecret::HELD, at, version))
+            .await
     }
 
     /// Also what cancelled destructions have left, so that no ETag outlives the ring key.
     pub(crate) async fn forget_sought(&self) -> Result<(), MetadataError> {
-        for (name, ..) in self
-            .site_secrets::<serde::de::IgnoredAny>(SiteSecret::SOUGHT.to_owned())
-            .await?
-        {
-            self.remove_site_secret(&name).await?;
-        }
-        Ok(())
+        self.askers.lock().clear();
+        let names = self
+            .core
+            .read(|store| names_of(store, SiteSecret::SOUGHT))
+            .await?;
+        side_by_side(&names, |name| self.remove_site_secret(name))
+            .await
+            .map(drop)
     }
 
     /// `None`: it has no note yet, or no longer.
@@ -83,95 +137,122 @@ impl Transfers {
         of: &ApprovedVersion,
     ) -> Result<Option<RecordIdentity>, MetadataError> {
         let mut found = self
-            .site_secrets::<Subject>(row_name(of.at, of.version))
+            .site_secrets::<Subject>(row_name(SiteSecret::HELD, of.at, of.version))
             .await?;
         Ok(found.pop().map(|(.., subject)| subject.record))
     }
 
-    async fn held_requests(&self) -> Result<Vec<Subject>, MetadataError> {
-        let all = self.site_secrets(SiteSecret::HELD.to_owned()).await?;
-        Ok(all.into_iter().map(|(.., subject)| subject).collect())
-    }
-
     /// Asks the other sites for the versions that their erasure has not seen, and forgets those of a cancelled one.
     pub(crate) async fn release_requests(&self) -> Result<(), MetadataError> {
-        let waiting = self.core.read(open_destruction).await?;
-        let waits = |(number, index): (u64, u32)| {
-            let is_it = |(of, _): &&(u64, _)| *of == number;
-            (waiting.as_ref().filter(is_it))
-                .is_some_and(|(_, row)| row.begun.is_none() && row.gone <= index)
-        };
-        for subject in self.held_requests().await? {
-            let at = subject.at;
-            if waits(at) {
-                continue;
+        let released = self.core.read(released_notes).await?;
+        side_by_side(&released, |(name, is_cancelled)| async move {
+            match self.site_secrets::<Subject>(name.clone()).await?.pop() {
+                Some((.., subject)) if !is_cancelled => self.ask_sites_for(subject).await,
+                _ => self.remove_site_secret(name).await,
             }
-            match self
-                .core
-                .read(move |store| DESTRUCTIONS.get(store, &at.0))
-                .await?
-            {
-                Some(row) if row.begun.is_some() || at.1 < row.gone => {
-                    self.ask_sites_for(subject).await?
-                }
-                // It was approved a moment ago.
-                Some(_) => {}
-                None => self.forget_held(at, subject.version).await?,
-            }
-        }
-        Ok(())
+        })
+        .await
+        .map(drop)
     }
 }
 
-fn row_name((number, index): (u64, u32), version: VersionId) -> String {
-    format!(
-        "{}{index}/{version}",
-        SiteSecret::group(SiteSecret::HELD, number)
-    )
-}
-
-/// Those without a note, of the records whose erasure has not begun. A cluster without sites needs none.
-fn unheld(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
-    let mut all = Vec::new();
-    if SITES.scan(store, &[]).next().transpose()?.is_none() {
-        return Ok(all);
-    }
-    let due = due_erasure(store)?.map(|due| due.at);
-    for it in approved_versions(store)? {
-        if (Some(it.at) != due || it.version == ELSEWHERE)
-            && !SITE_SECRETS.contains(store, &row_name(it.at, it.version))?
-        {
-            all.push(it);
-        }
-    }
-    Ok(all)
-}
-
-/// Those of the records whose erasure has not ended.
-pub(crate) fn approved_versions(store: &Store) -> Result<Vec<ApprovedVersion>, StoreError> {
-    let mut all = Vec::new();
-    let Some((number, row)) = open_destruction(store)? else {
-        return Ok(all);
-    };
-    for (index, target) in (0..)
-        .zip(row.targets)
-        .filter(|(index, _)| *index >= row.gone)
-    {
-        if let DestructionTarget::Record {
-            bucket,
-            key,
-            member,
-            versions,
-            ..
-        } = target
-        {
-            all.extend(versions.into_iter().map(|version| ApprovedVersion {
-                at: (number, index),
-                object: (bucket, key.clone()),
-                member: member.clone(),
+impl ApprovedVersion {
+    pub(crate) fn all_of(at: (u64, u32), target: &DestructionTarget) -> Vec<Self> {
+        let one = |&version| {
+            target.record().map(|(key, member)| Self {
+                at,
+                object: (target.bucket(), key.clone()),
+                member: member.cloned(),
                 version,
-            }));
+            })
+        };
+        target.versions().iter().filter_map(one).collect()
+    }
+
+    /// Those of a key whose erasure has not ended.
+    pub(super) fn of_key(
+        store: &Store,
+        open: Option<&(u64, DestructionRow)>,
+        object: (BucketId, &ObjectKey),
+    ) -> Result<Vec<Self>, StoreError> {
+        let Some((number, row)) = open else {
+            return Ok(Vec::new());
+        };
+        let records = records_of(store, row, row.gone, object)?;
+        Ok(records
+            .iter()
+            .flat_map(|(index, it)| Self::all_of((*number, *index), it))
+            .collect())
+    }
+}
+
+/// The MD5 and the SHA-256 of all its bytes, as far as they are known.
+pub(crate) fn sums_of(object: &Attributes) -> Vec<String> {
+    let md5 = (object.encryption.is_none() && object.etag.len() == 32).then(|| object.etag.clone());
+    let sha256 = object.checksums.iter().find(|it| {
+        (it.algorithm, it.kind) == (ChecksumAlgorithm::Sha256, ChecksumKind::FullObject)
+    });
+    let sha256 = sha256
+        .map(|it| hex::encode(&it.value))
+        .or_else(|| object.declared_sha256.clone());
+    md5.into_iter()
+        .chain(sha256)
+        .filter(|it| ListedSum::is_sum(it))
+        .collect()
+}
+
+fn row_name(kind: &str, (number, index): (u64, u32), version: VersionId) -> String {
+    format!("{}{index}/{version}", SiteSecret::group(kind, number))
+}
+
+fn names_of(store: &Store, kind: &str) -> Result<Vec<String>, StoreError> {
+    SITE_SECRETS
+        .entries(store, kind.as_bytes())
+        .map(|row| Ok(row?.0))
+        .collect()
+}
+
+/// The names of rows with their versions, and the place at which to go on.
+type MissingNotes = (Vec<(String, ApprovedVersion)>, Option<u32>);
+
+fn missing_notes(store: &Store, first: u32) -> Result<MissingNotes, StoreError> {
+    let (mut missing, mut next) = (Vec::new(), None);
+    let Some((noting, (number, row))) = Noting::due(store)?.zip(open_destruction(store)?) else {
+        return Ok((missing, next));
+    };
+    for found in targets_from(store, &row, first.max(row.gone)).take(PAGE_ENTRIES) {
+        let (index, target) = found?;
+        next = Some(index + 1).filter(|next| *next < row.count());
+        for it in ApprovedVersion::all_of((number, index), &target) {
+            let held = noting.holds && !ERASURE_OUTCOMES.contains(store, &it.at)?;
+            let sought = noting.seeks && it.version != ELSEWHERE;
+            for (is_needed, kind) in [(held, SiteSecret::HELD), (sought, SiteSecret::SOUGHT)] {
+                let name = row_name(kind, it.at, it.version);
+                if is_needed && !SITE_SECRETS.contains(store, &name)? {
+                    missing.push((name, it.clone()));
+                }
+            }
         }
     }
-    Ok(all)
+    Ok((missing, next))
+}
+
+/// The names of the held notes whose erasure has ended, each with whether it was cancelled.
+fn released_notes(store: &Store) -> Result<Vec<(String, bool)>, StoreError> {
+    let destructions: BTreeMap<_, _> =
+        DESTRUCTIONS.entries(store, &[]).collect::<Result<_, _>>()?;
+    let mut released = Vec::new();
+    for name in names_of(store, SiteSecret::HELD)? {
+        let part = |at| {
+            name.split('/')
+                .nth(at)
+                .and_then(|it| it.parse::<u64>().ok())
+                .ok_or(StoreError::Damaged)
+        };
+        let (row, index) = (destructions.get(&part(1)?), part(2)?);
+        if row.is_none_or(|row| row.begun.is_some() || index < row.gone.into()) {
+            released.push((name, row.is_none()));
+        }
+    }
+    Ok(released)
 }

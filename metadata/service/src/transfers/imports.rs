@@ -111,7 +111,7 @@ impl Transfers {
                 identity: record.identity.to_string(),
                 number: record.number,
                 signed: self.core.log.wall_now().0 / 1000,
-                letter: self.write_letter(bucket, &site, false).await?,
+                letter: self.write_letter(bucket, &site, None, false).await?,
             };
             let mirror = self
                 .core
@@ -120,8 +120,8 @@ impl Transfers {
             let shown_by = mirror.and_then(|mirror| mirror.shown_by);
             import.is_older = is_whole && shown_by.is_some_and(|number| number < record.number);
             if self.has_exact_erasures().await? {
-                let asked = self.requested_erasures_in(bucket).await?;
-                import.erasures = asked.iter().filter(|it| it.site == site.name).count();
+                let (asked, more) = self.requested_erasures_in(bucket).await?;
+                import.erasures = asked.iter().filter(|it| it.site == site.name).count() + more;
             }
             (import.version, import.receipt) = (row.version, Some(self.signed_line(&receipt)?));
         }

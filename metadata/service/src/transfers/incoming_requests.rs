@@ -1,9 +1,9 @@
 //! What other sites ask this one to erase. The objects decide whether a request is open, not a note that somebody has
 //! followed it.
 
-use super::Transfers;
-use super::erasures::NamedRecord;
-use bytes::Bytes;
+use super::named_records::{NamedRecord, NamedRecords};
+use super::{REQUESTS_AT_ONCE, Transfers};
+use crate::side_by_side::side_by_side;
 use messages::destruction::DestructionTarget;
 use messages::letters::{ErasureAnswer, ErasureRequest};
 use messages::metadata::MetadataError;
@@ -15,6 +15,7 @@ use metadata_state::queries::transfers::site_of;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{ERASURE_OUTCOMES, HeadRow, MIRRORS, RECEIVED, SiteSecret};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use types::id::{BucketId, ErasureRequestId, VersionId};
 use types::{ClusterId, codec};
 
@@ -34,36 +35,51 @@ pub(super) struct IncomingRequest {
     pub(super) versions: Vec<VersionId>,
 }
 
+/// The versions under a record's key that have it, each with the last destruction that has rewritten it.
+type Held = Vec<(VersionId, Option<u64>)>;
+
+impl IncomingRequest {
+    /// The last erasure here that may have followed it.
+    fn erasure<'n>(&self, bucket: BucketId, named: &'n NamedRecords) -> Option<NamedRecord<'n>> {
+        let request = self.request.as_ref()?;
+        named
+            .taking(bucket, (&request.key, request.member.as_ref()), self.after)
+            .pop()
+    }
+}
+
 enum RequestState {
     /// A destruction has to name these versions.
     Open(Vec<VersionId>),
     /// A destruction or a transfer is under way.
     Undecided,
-    /// The key does not have the record, perhaps since this erasure.
-    Gone(Option<(u64, u32)>),
+    /// The key does not have the record.
+    Gone,
+    Answered,
 }
 
 impl Transfers {
-    /// Each with the name of its row, and its sealed value.
     pub(super) async fn incoming_requests(
         &self,
         bucket: BucketId,
-    ) -> Result<Vec<(String, Bytes, IncomingRequest)>, MetadataError> {
-        self.site_secrets(SiteSecret::group(SiteSecret::INCOMING, bucket.get()))
-            .await
+    ) -> Result<Vec<IncomingRequest>, MetadataError> {
+        let all = self
+            .site_secrets(SiteSecret::group(SiteSecret::INCOMING, bucket.get()))
+            .await?;
+        Ok(all.into_iter().map(|it| it.2).collect())
     }
 
-    /// Repeating this changes nothing.
+    /// Returns whether it is new.
     pub(super) async fn note_request(
         &self,
         bucket: BucketId,
         from: ClusterId,
         signed: u64,
         request: ErasureRequest,
-    ) -> Result<(), MetadataError> {
+    ) -> Result<bool, MetadataError> {
         let name = SiteSecret::request(SiteSecret::INCOMING, bucket.get(), request.id);
         if self.site_secret(&name).await?.is_some() {
-            return Ok(());
+            return Ok(false);
         }
         let mut versions = Vec::from_iter(
             self.versions_with(bucket, &request)
@@ -81,100 +97,184 @@ impl Transfers {
             request: Some(request),
             answer: None,
         };
-        tracing::warn!(%from, "another site asks the operators to erase a record: `strongroom site ls`");
-        self.add_site_secret(&name, &incoming).await
+        self.add_site_secret(&name, &incoming).await.map(|()| true)
     }
 
-    /// Stores the answers that follow from the objects, and returns all requests. `is_declined` answers the open ones.
+    /// Stores the answers that follow from the objects, for some requests from an id on. Returns those requests, and the next
+    /// id. `is_declined` answers the open ones.
     pub(super) async fn answer_requests(
         &self,
         bucket: BucketId,
+        first: Option<ErasureRequestId>,
         is_declined: bool,
-    ) -> Result<Vec<IncomingRequest>, MetadataError> {
-        let (mut all, mut named) = (Vec::new(), None);
-        for (name, was, mut incoming) in self.incoming_requests(bucket).await? {
-            let answer = match self.state_of(bucket, &incoming, &mut named).await? {
-                Some(RequestState::Gone(at)) => self
-                    .answer_for_all(bucket, &incoming, at)
-                    .await?
-                    .or(is_declined.then_some(ErasureAnswer::Declined)),
-                Some(RequestState::Open(_)) if is_declined => Some(ErasureAnswer::Declined),
-                _ => None,
-            };
-            if answer.is_some() {
-                (incoming.answer, incoming.request, incoming.versions) = (answer, None, Vec::new());
-                self.set_site_secret(&name, Some(was), Some(&codec::encode(&incoming)))
-                    .await?;
-            }
-            all.push(incoming);
+    ) -> Result<(Vec<IncomingRequest>, Option<ErasureRequestId>), MetadataError> {
+        let (rows, next) = self
+            .requests_from::<IncomingRequest>(SiteSecret::INCOMING, bucket, first)
+            .await?;
+        let (stored, mut all): (Vec<_>, Vec<_>) = rows
+            .into_iter()
+            .map(|(name, was, it)| ((name, was), it))
+            .unzip();
+        if all.iter().all(|it| it.answer.is_some()) {
+            return Ok((all, next));
         }
-        Ok(all)
+        let (states, named) = self.states_of(bucket, &all).await?;
+        let (mut onward, mut answered) = (BTreeMap::new(), Vec::new());
+        for ((incoming, state), row) in all.iter_mut().zip(states).zip(stored) {
+            let answer = match state {
+                RequestState::Gone => {
+                    self.answer_for_all(
+                        bucket,
+                        incoming,
+                        incoming.erasure(bucket, &named),
+                        &mut onward,
+                    )
+                    .await?
+                }
+                RequestState::Open(_) => None,
+                RequestState::Undecided | RequestState::Answered => continue,
+            };
+            if let answer @ Some(_) = answer.or(is_declined.then_some(ErasureAnswer::Declined)) {
+                (incoming.answer, incoming.request, incoming.versions) = (answer, None, Vec::new());
+                answered.push((row, codec::encode(incoming)));
+            }
+        }
+        side_by_side(&answered, |((name, was), now)| {
+            self.set_site_secret(name, Some(was.clone()), Some(now))
+        })
+        .await?;
+        Ok((all, next))
     }
 
-    /// The requests about a bucket that wait for the operators.
+    /// The first requests about a bucket that wait for the operators, and how many more may wait.
     pub(super) async fn open_requests(
         &self,
         bucket: BucketId,
-    ) -> Result<Vec<RequestedErasure>, MetadataError> {
-        let (mut open, mut named) = (Vec::new(), None);
-        for (.., incoming) in self.incoming_requests(bucket).await? {
-            let state = self.state_of(bucket, &incoming, &mut named).await?;
-            let (Some(RequestState::Open(versions)), Some(request)) = (state, incoming.request)
-            else {
-                continue;
-            };
-            let site = self
-                .core
-                .read(move |store| site_of(store, incoming.from))
-                .await?;
-            let requested = RequestedErasure {
-                site: site.map_or_else(|| incoming.from.to_string(), |site| site.name),
-                target: DestructionTarget::Record {
-                    bucket,
-                    name: self.core.bucket_row(bucket).await?.bucket.name.clone(),
-                    key: request.key,
-                    member: request.member,
-                    versions,
-                },
-                destruction: request.destruction,
-                after: 0,
-            };
-            if !open.contains(&requested) {
-                open.push(requested);
-            }
+    ) -> Result<(Vec<RequestedErasure>, usize), MetadataError> {
+        let mut all = self.incoming_requests(bucket).await?;
+        all.retain(|it| it.answer.is_none());
+        let mut more = 0;
+        if all.len() > REQUESTS_AT_ONCE {
+            let named = self.named_records().await?;
+            all.sort_by_cached_key(|it| it.erasure(bucket, &named).is_some());
+            more = all
+                .drain(REQUESTS_AT_ONCE..)
+                .filter(|it| it.erasure(bucket, &named).is_none())
+                .count();
         }
-        Ok(open)
+        Ok((self.open_among(bucket, all).await?, more))
     }
 
-    /// `None`: it has its answer. `named` keeps the records of all destructions from call to call.
+    /// As the call `requested_erasures`.
+    pub(crate) async fn open_requests_from(
+        &self,
+        bucket: BucketId,
+        first: Option<ErasureRequestId>,
+    ) -> Result<(Vec<RequestedErasure>, Option<ErasureRequestId>), MetadataError> {
+        let (rows, next) = self
+            .requests_from(SiteSecret::INCOMING, bucket, first)
+            .await?;
+        let all = rows.into_iter().map(|it| it.2).collect();
+        Ok((self.open_among(bucket, all).await?, next))
+    }
+
+    async fn open_among(
+        &self,
+        bucket: BucketId,
+        all: Vec<IncomingRequest>,
+    ) -> Result<Vec<RequestedErasure>, MetadataError> {
+        if all.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (states, _) = self.states_of(bucket, &all).await?;
+        let name = self.core.bucket_row(bucket).await?.bucket.name.clone();
+        let mut open = BTreeSet::new();
+        for (incoming, state) in all.into_iter().zip(states) {
+            if let (
+                RequestState::Open(versions),
+                Some(ErasureRequest {
+                    key,
+                    member,
+                    destruction,
+                    ..
+                }),
+            ) = (state, incoming.request)
+            {
+                open.insert((
+                    incoming.from,
+                    destruction,
+                    DestructionTarget::Record {
+                        bucket,
+                        name: name.clone(),
+                        key,
+                        member,
+                        versions,
+                    },
+                ));
+            }
+        }
+        self.core
+            .read(move |store| {
+                let requested = |(from, destruction, target): (ClusterId, _, _)| {
+                    let site =
+                        site_of(store, from)?.map_or_else(|| from.to_string(), |site| site.name);
+                    Ok(RequestedErasure {
+                        site,
+                        target,
+                        destruction,
+                        after: 0,
+                    })
+                };
+                open.into_iter().map(requested).collect()
+            })
+            .await
+    }
+
+    async fn states_of(
+        &self,
+        bucket: BucketId,
+        all: &[IncomingRequest],
+    ) -> Result<(Vec<RequestState>, NamedRecords), MetadataError> {
+        // The objects are read first. If they are gone, the destruction that took them is among the next.
+        let held = side_by_side(all, |it| async move {
+            Ok((
+                it,
+                match &it.request {
+                    Some(request) => self.versions_with(bucket, request).await?,
+                    None => Held::new(),
+                },
+            ))
+        })
+        .await?;
+        let named = self.named_records().await?;
+        let states = side_by_side(&held, |(it, held)| {
+            self.state_of(bucket, it, held.clone(), &named)
+        })
+        .await?;
+        Ok((states, named))
+    }
+
     async fn state_of(
         &self,
         bucket: BucketId,
         incoming: &IncomingRequest,
-        named: &mut Option<Vec<NamedRecord>>,
-    ) -> Result<Option<RequestState>, MetadataError> {
+        mut held: Held,
+        named: &NamedRecords,
+    ) -> Result<RequestState, MetadataError> {
         let Some(request) = &incoming.request else {
-            return Ok(None);
+            return Ok(RequestState::Answered);
         };
-        // The objects are read first. If they are gone, the destruction that took them is among the next.
-        let mut held = self.versions_with(bucket, request).await?;
-        if named.is_none() {
-            *named = Some(self.erased_records().await?);
-        }
-        let is_for_it = |it: &&NamedRecord| {
-            it.at.0 > incoming.after && it.takes(bucket, &request.key, request.member.as_ref())
-        };
-        let last = named.iter().flatten().rfind(is_for_it);
+        let last = incoming.erasure(bucket, named);
         if let Some(running) = last.filter(|it| !it.is_done)
             && (running.has_deleted
                 || held
                     .iter()
-                    .all(|(id, _)| running.target.versions().contains(id)))
+                    .all(|(id, _)| running.named.target.versions().contains(id)))
         {
-            return Ok(Some(RequestState::Undecided));
+            return Ok(RequestState::Undecided);
         }
         let (at, key) = (last.map(|it| it.at), request.key.clone());
-        let taken = last.map_or(&[][..], |it| it.target.versions());
+        let taken = last.map_or(&[][..], |it| it.named.target.versions());
         let (noted, under_way) = ([&incoming.versions[..], taken].concat(), request.under_way);
         let from = incoming.from;
         let (is_clean, is_receiving, copied) = self
@@ -200,20 +300,19 @@ impl Transfers {
         let copied = copied.into_iter().filter(|id| !is_settled(id));
         let mut versions: Vec<_> = held.into_iter().map(|it| it.0).chain(copied).collect();
         versions.sort_unstable();
-        Ok(Some(match at {
-            _ if !versions.is_empty() => RequestState::Open(versions),
+        Ok(match versions.is_empty() {
+            false => RequestState::Open(versions),
             // The record may still arrive.
-            _ if is_receiving => RequestState::Undecided,
-            at => RequestState::Gone(at),
-        }))
+            true if is_receiving => RequestState::Undecided,
+            true => RequestState::Gone,
+        })
     }
 
-    /// The versions under the record's key that have it, each with the last destruction that has rewritten it.
     async fn versions_with(
         &self,
         bucket: BucketId,
         request: &ErasureRequest,
-    ) -> Result<Vec<(VersionId, Option<u64>)>, MetadataError> {
+    ) -> Result<Held, MetadataError> {
         let (object, length) = ((bucket, request.key.clone()), request.record.length);
         let before = request.before;
         let of_length = move |store: &Store| -> Result<Vec<HeadRow>, StoreError> {

@@ -4,13 +4,13 @@
 //! Nothing is stored for this. When the last data set version with a note goes, the note goes, too.
 
 use super::Transfers;
-use super::held_requests::{ApprovedVersion, approved_versions};
+use super::held_requests::ApprovedVersion;
 use crate::objects::changes::completed;
-use messages::destruction::DestructionTarget;
 use messages::metadata::{Arrival, KeyHistory, MetadataError, ObjectState, RecordIdentity};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_kept_or_head, find_shown, find_view};
 use metadata_state::queries::erasure::heads_of;
+use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::queries::transfers::versions_of_bucket;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{ERASED_VERSIONS, HeadRow, KeptHeadRow, MIRRORS};
@@ -50,15 +50,13 @@ impl Transfers {
         }
         let mut named = BTreeMap::new();
         if arrivals.iter().any(|it| it.content.is_none()) {
-            for erased in self.erased_records().await? {
-                if let DestructionTarget::Record {
-                    bucket: of, key, ..
-                } = erased.target
-                    && of == bucket
-                    && erased.has_deleted
-                {
-                    named.insert(key, erased.at.0);
-                }
+            let records = self.named_records().await?;
+            for Arrival { key, .. } in &arrivals {
+                let last = records
+                    .of(bucket, Some(key))
+                    .into_iter()
+                    .rfind(|it| it.has_deleted);
+                named.extend(last.map(|it| (key.clone(), it.at.0)));
             }
         }
         let mut histories = Vec::new();
@@ -183,7 +181,7 @@ fn key_rows(
         Some(mirror) => find_view(store, bucket)?.map(|view| (view.dataset, mirror.is_demoted)),
         None => None,
     };
-    let all_approved = approved_versions(store)?;
+    let open = open_destruction(store)?;
     let of_key = |arrival: Arrival| {
         let (key, length) = (
             &arrival.key,
@@ -199,12 +197,10 @@ fn key_rows(
             None => None,
         };
         let mut approved = Vec::new();
-        for it in &all_approved {
+        for it in ApprovedVersion::of_key(store, open.as_ref(), (bucket, key))? {
             // A copy of an erased version would be refused.
-            if (it.object.0, &it.object.1) == (bucket, key)
-                && !ERASED_VERSIONS.contains(store, &it.version)?
-            {
-                approved.push(it.clone());
+            if !ERASED_VERSIONS.contains(store, &it.version)? {
+                approved.push(it);
             }
         }
         Ok(KeyRows {

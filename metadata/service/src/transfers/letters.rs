@@ -1,23 +1,23 @@
 //! Writes and reads the letters in which sites ask each other to erase, and answer (`messages::letters`).
 
-use super::outgoing_requests::counterparts;
+use super::incoming_requests::IncomingRequest;
+use super::outgoing_requests::{OutgoingRequest, counterparts};
 use super::{Transfers, refused};
-use messages::letters::{ErasureMail, SiteLetter};
+use crate::side_by_side::side_by_side;
+use messages::letters::{ErasureMail, MailStretch, SiteLetter};
 use messages::metadata::{MetadataError, SignedLine};
 use messages::sites::{MAX_SITES, Site};
 use metadata_core::random;
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::{exports_of, site_of};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{MIRRORS, RECEIVED, TableKey};
-use types::id::{BucketId, TransferId};
+use metadata_state::tables::{MIRRORS, RECEIVED, SiteSecret, TableKey};
+use types::id::{BucketId, ErasureRequestId, TransferId};
 use types::secret::OutsideKey;
 use types::{ClusterId, codec};
 
 /// Room for requests in one letter. In hex, it leaves most of a header to the card of the version.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
-/// Most open requests, and most answers, that one letter lists.
-const MAX_LISTED: usize = 1000;
 
 impl Transfers {
     pub(crate) async fn exchange_letters(
@@ -31,8 +31,15 @@ impl Transfers {
         if letters.len() > MAX_SITES {
             return Err(refused(format!("there are more than {MAX_SITES} letters")));
         }
-        let mut answered_by = Vec::new();
+        let (own, mut first, mut answered_by) =
+            (self.core.cluster_id()?.to_string(), None, Vec::new());
         for letter in &letters {
+            // It only names a position, so its signature does not matter.
+            let SiteLetter { from, next, .. } =
+                SignedLine::parse("letter", letter).map_err(refused)?.value;
+            first = first.or(next
+                .filter(|_| from == own)
+                .and_then(|it| ErasureRequestId::parse(&it)));
             answered_by.extend(self.read_letter(bucket, letter).await?);
         }
         let mut written = Vec::new();
@@ -45,7 +52,7 @@ impl Transfers {
             if let Some(site) = self.core.read(move |store| site_of(store, cluster)).await? {
                 // A site forgets its answers when it hears that they have arrived.
                 written.extend(
-                    self.write_letter(bucket, &site, answered_by.contains(&cluster))
+                    self.write_letter(bucket, &site, first, answered_by.contains(&cluster))
                         .await?,
                 );
             }
@@ -58,11 +65,13 @@ impl Transfers {
         &self,
         bucket: BucketId,
         site: &Site,
+        first: Option<ErasureRequestId>,
         is_wanted: bool,
     ) -> Result<Option<String>, MetadataError> {
-        let mail = self.mail_for(bucket, site).await?;
+        let mail = self.mail_for(bucket, site, first).await?;
         let Some(mail) = mail.filter(|it| {
             is_wanted
+                || it.stretch.is_some()
                 || !it.requests.is_empty()
                 || !it.requests_by_date.is_empty()
                 || !it.answers.is_empty()
@@ -78,6 +87,7 @@ impl Transfers {
             key,
             contents,
             signed: self.core.log.wall_now().0 / 1000,
+            next: mail.stretch.and_then(|it| it.end).map(|it| it.to_string()),
         };
         self.signed_line(&letter).map(Some)
     }
@@ -114,38 +124,74 @@ impl Transfers {
         Ok(has_answers.then_some(from))
     }
 
-    /// All that a site should know about a bucket's erasures. `None`: the feature level is too low.
-    pub(super) async fn mail_for(
+    /// For a header. Earlier builds carry no further letters, so each stretch has to get its turn.
+    pub(super) async fn some_mail_for(
         &self,
         bucket: BucketId,
         site: &Site,
+    ) -> Result<Option<ErasureMail>, MetadataError> {
+        match (self.mail_for(bucket, site, None).await?, random::<16>()) {
+            (Some(first), id @ [.., 64..=255]) if first.stretch.is_some() => {
+                self.mail_for(bucket, site, Some(ErasureRequestId::new(id)))
+                    .await
+            }
+            (first, _) => Ok(first),
+        }
+    }
+
+    /// What a site should know about a bucket's erasures, from an id on. `None`: the feature level is too low.
+    async fn mail_for(
+        &self,
+        bucket: BucketId,
+        site: &Site,
+        first: Option<ErasureRequestId>,
     ) -> Result<Option<ErasureMail>, MetadataError> {
         if !self.has_exact_erasures().await? {
             return Ok(None);
         }
         let to = site.identity.cluster;
         // First, because it passes requests on.
-        let incoming = self.answer_requests(bucket, false).await?.into_iter();
-        let outgoing = self.outgoing_requests(Some(bucket)).await?.into_iter();
-        let mut requests: Vec<_> = outgoing
-            .filter(|it| it.to == to)
-            .map(|it| it.request)
+        let (incoming, next_answer) = self.answer_requests(bucket, first, false).await?;
+        let (outgoing, next_request) = self
+            .requests_from::<OutgoingRequest>(SiteSecret::OUTGOING, bucket, first)
+            .await?;
+        // The letters for all sites end at the same id.
+        let mut bytes = 0;
+        let too_many = outgoing
+            .iter()
+            .map(|it| &it.2.request)
+            .skip(1)
+            .find(|it| {
+                bytes += codec::encode(it).len();
+                bytes > MAX_REQUEST_BYTES
+            })
+            .map(|it| it.id);
+        let end = [next_answer, next_request, too_many]
+            .into_iter()
+            .flatten()
+            .min();
+        let fits = |site, id| site == to && end.is_none_or(|end| id < end);
+        let mut requests = Vec::from_iter(
+            outgoing
+                .into_iter()
+                .filter_map(|(.., it)| fits(it.to, it.request.id).then_some(it.request)),
+        );
+        let answers = incoming
+            .iter()
+            .filter_map(|it| fits(it.from, it.id).then_some((it.id, it.answer?)))
             .collect();
-        let open =
-            (requests.len() <= MAX_LISTED).then(|| requests.iter().map(|it| it.id).collect());
-        let label = self.core.bucket_row(bucket).await?.bucket.label.clone();
+        let open = requests.iter().map(|it| it.id).collect();
+        let (open, stretch) = match first.or(end) {
+            None => (Some(open), None),
+            Some(_) => (None, Some(MailStretch { first, end, open })),
+        };
         // Names go only where their label may.
-        let mut room = site.label_there(&label).map_or(0, |_| MAX_REQUEST_BYTES);
-        shuffle_start(&mut requests);
-        requests.retain(|it| {
-            let left = room.checked_sub(codec::encode(it).len());
-            room = left.unwrap_or(0);
-            left.is_some()
-        });
-        let answers = incoming.filter_map(|it| (it.from == to).then_some((it.id, it.answer?)));
-        let mut answers: Vec<_> = answers.collect();
-        shuffle_start(&mut answers);
-        answers.truncate(MAX_LISTED);
+        if site
+            .label_there(&self.core.bucket_row(bucket).await?.bucket.label)
+            .is_none()
+        {
+            requests.clear();
+        }
         let (requests, requests_by_date) = requests.into_iter().partition(|it| it.before.is_none());
         Ok(Some(ErasureMail {
             bucket,
@@ -157,6 +203,7 @@ impl Transfers {
             requests_by_date,
             open,
             answers,
+            stretch,
         }))
     }
 
@@ -175,37 +222,55 @@ impl Transfers {
         } else {
             Vec::new()
         };
-        for request in [mail.requests, by_date].concat() {
-            self.note_request(bucket, from, signed, request).await?;
+        let requests = [mail.requests, by_date].concat();
+        if side_by_side(&requests, |it| {
+            self.note_request(bucket, from, signed, it.clone())
+        })
+        .await?
+        .contains(&true)
+        {
+            self.askers.lock().clear();
+            tracing::warn!(%from, "another site asks the operators to erase a record: `strongroom site ls`");
         }
-        for outgoing in self.outgoing_requests(Some(bucket)).await? {
-            let answer = mail
-                .answers
-                .iter()
-                .find(|(id, _)| *id == outgoing.request.id);
-            if let Some((_, answer)) = answer.filter(|_| outgoing.to == from) {
-                self.end_request(outgoing, Some(*answer)).await?;
+        side_by_side(&mail.answers, |&(id, answer)| async move {
+            match self
+                .site_secrets::<OutgoingRequest>(SiteSecret::request(
+                    SiteSecret::OUTGOING,
+                    bucket.get(),
+                    id,
+                ))
+                .await?
+                .pop()
+            {
+                Some((.., outgoing)) if outgoing.to == from => {
+                    self.end_request(outgoing, Some(answer)).await
+                }
+                _ => Ok(()),
             }
-        }
-        for (name, was, incoming) in self.incoming_requests(bucket).await? {
-            // An earlier letter lacks the request for another reason.
-            let has_arrived = signed > incoming.signed
-                && mail
-                    .open
-                    .as_ref()
-                    .is_some_and(|open| !open.contains(&incoming.id));
-            if incoming.from == from && incoming.answer.is_some() && has_arrived {
-                self.set_site_secret(&name, Some(was), None).await?;
-            }
-        }
-        Ok(())
+        })
+        .await?;
+        let whole = mail.open.map(|open| MailStretch {
+            open,
+            ..MailStretch::default()
+        });
+        let Some(MailStretch { first, end, open }) = mail.stretch.or(whole) else {
+            return Ok(());
+        };
+        let (mut arrived, _) = self
+            .requests_from::<IncomingRequest>(SiteSecret::INCOMING, bucket, first)
+            .await?;
+        // An earlier letter lacks the request for another reason.
+        arrived.retain(|(.., it)| {
+            it.from == from
+                && it.answer.is_some()
+                && signed > it.signed
+                && end.is_none_or(|end| it.id < end)
+                && !open.contains(&it.id)
+        });
+        side_by_side(&arrived, |(.., it)| self.forget_request(bucket, it.id))
+            .await
+            .map(drop)
     }
-}
-
-/// What does not fit into one letter comes first in another.
-fn shuffle_start<T>(all: &mut [T]) {
-    let start = usize::from_le_bytes(random()).checked_rem(all.len());
-    all.rotate_left(start.unwrap_or(0));
 }
 
 /// The buckets of another cluster from which a bucket has received transfers.

@@ -11,6 +11,7 @@
 //! | `outgoing_requests.rs`, `incoming_requests.rs` | keep those requests |
 //! | `onward_requests.rs` | answers them for forks and further sites |
 //! | `held_requests.rs` | remembers what to ask for while an erasure waits |
+//! | `named_records.rs` | what destructions here have named |
 //! | `erasures.rs` | the requests of sites below feature level 9 |
 //! | `key_histories.rs` | what a bucket remembers about keys, for imports and transfers |
 //! | `upkeep.rs` | the leader's rounds |
@@ -23,6 +24,7 @@ mod imports;
 mod incoming_requests;
 mod key_histories;
 mod letters;
+mod named_records;
 mod onward_requests;
 pub(crate) mod outgoing_requests;
 mod sites;
@@ -41,29 +43,41 @@ use metadata_state::command::{Command, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::transfers::site_of;
 use metadata_state::reply::Reply;
+use metadata_state::store::Store;
 use metadata_state::tables::{SITE_SECRETS, SiteSecret};
+use parking_lot::Mutex;
 use seal::recovery::{RecoveryKey, seal_transfer_key};
 use seal::transfer::{Message, TransferKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
-use types::id::{BucketId, TransferId};
+use types::id::{BucketId, ErasureRequestId, TransferId};
 use types::secret::OutsideKey;
 use types::{ClusterId, codec};
 use upkeep::TransferUpkeep;
 use zeroize::Zeroizing;
 
+/// Most requests to erase that one letter or call is about.
+const REQUESTS_AT_ONCE: usize = 1000;
+
 /// Answers the calls about other sites.
 pub struct Transfers {
     core: Arc<Core>,
     objects: Arc<Objects>,
+    opened_lists: Mutex<named_records::OpenedLists>,
+    askers: Mutex<outgoing_requests::Askers>,
 }
+
+/// A row of table `site secrets`: its name, its sealed value and its content.
+type Secret<T> = (String, Bytes, T);
 
 impl Transfers {
     pub(crate) fn start(core: &Arc<Core>, objects: &Arc<Objects>) -> Arc<Self> {
         let transfers = Arc::new(Self {
             core: Arc::clone(core),
             objects: Arc::clone(objects),
+            opened_lists: Mutex::default(),
+            askers: Mutex::default(),
         });
         let seldom = Schedule::every(core.config.pace.look_interval());
         core.lead(
@@ -128,16 +142,48 @@ impl Transfers {
         .map(drop)
     }
 
-    /// The rows whose names begin with `prefix`: each name, sealed value and content.
+    /// The rows whose names begin with `prefix`.
     pub(crate) async fn site_secrets<T: DeserializeOwned>(
         &self,
         prefix: String,
-    ) -> Result<Vec<(String, Bytes, T)>, MetadataError> {
-        let rows = self.core.read(move |store| {
+    ) -> Result<Vec<Secret<T>>, MetadataError> {
+        self.open_secrets(
+            self.core
+                .read(move |store| SITE_SECRETS.entries(store, prefix.as_bytes()).collect())
+                .await?,
+        )
+    }
+
+    /// The requests of one kind from an id on, and the id of the next one.
+    async fn requests_from<T: DeserializeOwned>(
+        &self,
+        kind: &str,
+        bucket: BucketId,
+        first: Option<ErasureRequestId>,
+    ) -> Result<(Vec<Secret<T>>, Option<ErasureRequestId>), MetadataError> {
+        let group = SiteSecret::group(kind, bucket.get());
+        let (from, end) = (
+            first.map_or_else(|| group.clone(), |id| format!("{group}{id}")),
+            format!("{group}~"),
+        );
+        let read = move |store: &Store| {
             SITE_SECRETS
-                .entries(store, prefix.as_bytes())
-                .collect::<Result<Vec<_>, _>>()
-        });
+                .entries_between(store, from.as_bytes(), end.as_bytes())
+                .take(REQUESTS_AT_ONCE + 1)
+                .collect()
+        };
+        let mut rows: Vec<(String, Bytes)> = self.core.read(read).await?;
+        let next = rows
+            .get(REQUESTS_AT_ONCE)
+            .and_then(|(name, _)| ErasureRequestId::parse(name.strip_prefix(&group)?));
+        rows.truncate(REQUESTS_AT_ONCE);
+        Ok((self.open_secrets(rows)?, next))
+    }
+
+    fn open_secrets<T: DeserializeOwned>(
+        &self,
+        rows: Vec<(String, Bytes)>,
+    ) -> Result<Vec<Secret<T>>, MetadataError> {
         let open = |(name, sealed): (String, Bytes)| {
             let plain = self
                 .core
@@ -147,7 +193,7 @@ impl Transfers {
             let content = codec::decode(&plain).map_err(|_| MetadataError::RowDamaged)?;
             Ok((name, sealed, content))
         };
-        rows.await?.into_iter().map(open).collect()
+        rows.into_iter().map(open).collect()
     }
 
     /// Leaves a row that exists as it is.

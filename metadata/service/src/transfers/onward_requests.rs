@@ -2,12 +2,14 @@
 
 use super::Transfers;
 use super::incoming_requests::IncomingRequest;
+use super::named_records::NamedRecord;
 use super::outgoing_requests::{StoredAnswer, counterparts, request_id};
 use messages::copies::{CopiedObject, KeySearch};
 use messages::destruction::DestructionTarget;
 use messages::letters::{ErasureAnswer, ErasureRequest};
 use messages::metadata::MetadataError;
 use messages::records::RecordState;
+use metadata_core::keyring::targets::EqualVersions;
 use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, is_alive};
 use metadata_state::queries::erasure::name_copy;
@@ -16,9 +18,10 @@ use metadata_state::queries::transfers::exports_of;
 use metadata_state::queries::versions::find_object;
 use metadata_state::store::Store;
 use metadata_state::tables::SiteSecret;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::Duration;
 use tokio::time::Instant;
-use types::id::{BucketId, VersionId};
+use types::id::{BucketId, ErasureRequestId, VersionId};
 
 /// Stands for the destruction in a request that is only passed on.
 const PASSED_ON: u64 = 0;
@@ -99,19 +102,32 @@ impl Transfers {
         Ok((is_equal || key == request.key || !has_parts).then_some(is_equal))
     }
 
-    /// What to answer once the key has the record no more, perhaps since the erasure `at`. `None`: others may still have it.
+    /// What to answer once the key has the record no more, perhaps since an erasure. `None`: others may still have it.
+    /// `known` keeps the answers to each destruction from call to call.
     pub(super) async fn answer_for_all(
         &self,
         bucket: BucketId,
         incoming: &IncomingRequest,
-        at: Option<(u64, u32)>,
+        erasure: Option<NamedRecord<'_>>,
+        known: &mut BTreeMap<u64, Vec<StoredAnswer>>,
     ) -> Result<Option<ErasureAnswer>, MetadataError> {
-        let (own, asked) = match at {
-            Some(at) if self.keeps_equal(bucket, at).await? => return Ok(None),
-            Some((number, index)) => {
-                let mut asked = self.answers_to(number).await?;
+        let (own, asked) = match erasure {
+            Some(it) if self.keeps_equal(bucket, &it.named.equal).await? => return Ok(None),
+            Some(NamedRecord {
+                at: (number, index),
+                ..
+            }) => {
+                if let Entry::Vacant(entry) = known.entry(number) {
+                    entry
+                        .insert(self.answers_to(number).await?)
+                        .sort_by_key(|it| it.index);
+                }
+                let all = &known[&number];
+                let own = all[all.partition_point(|it| it.index < index)..]
+                    .iter()
+                    .take_while(|it| it.index == index);
                 // The site that asks knows what it has itself.
-                asked.retain(|it| it.index == index && it.from != Some(incoming.from));
+                let asked = own.filter(|it| it.from != Some(incoming.from)).collect();
                 (ErasureAnswer::Followed(number), asked)
             }
             None => (ErasureAnswer::NotHeld, Vec::new()),
@@ -128,21 +144,47 @@ impl Transfers {
     async fn keeps_equal(
         &self,
         bucket: BucketId,
-        (number, index): (u64, u32),
+        equal: &EqualVersions,
     ) -> Result<bool, MetadataError> {
-        let sealed = self
-            .core
-            .sealed_targets(number)
-            .await?
-            .into_iter()
-            .nth(index as usize);
+        let own = Vec::from_iter(
+            equal
+                .first
+                .iter()
+                .filter(|it| it.bucket == bucket)
+                .map(|it| it.version),
+        );
+        if own.is_empty() {
+            return Ok(false);
+        }
+        let may_have_more = own.len() == equal.first.len() && equal.count > own.len() as u64;
         self.core
             .read(move |store: &Store| {
-                let mut equal = sealed.iter().flat_map(|it| &it.equal.first);
-                equal.try_fold(false, |any, it| {
-                    Ok(any || it.bucket == bucket && is_alive(store, it.version)?)
-                })
+                own.into_iter()
+                    .try_fold(may_have_more, |any, it| Ok(any || is_alive(store, it)?))
             })
+            .await
+    }
+
+    /// Forgets a request whose answer has arrived, with the answers of further sites.
+    pub(super) async fn forget_request(
+        &self,
+        bucket: BucketId,
+        id: ErasureRequestId,
+    ) -> Result<(), MetadataError> {
+        for to in self
+            .core
+            .read(move |store| counterparts(store, bucket, None))
+            .await?
+            .into_keys()
+        {
+            self.remove_site_secret(&SiteSecret::request(
+                SiteSecret::ANSWERS,
+                PASSED_ON,
+                request_id(&(id, to)),
+            ))
+            .await?;
+        }
+        self.remove_site_secret(&SiteSecret::request(SiteSecret::INCOMING, bucket.get(), id))
             .await
     }
 
@@ -151,7 +193,7 @@ impl Transfers {
         &self,
         bucket: BucketId,
         incoming: &IncomingRequest,
-        asked: &[StoredAnswer],
+        asked: &[&StoredAnswer],
     ) -> Result<Vec<Option<ErasureAnswer>>, MetadataError> {
         let Some(mut request) = incoming.request.clone() else {
             return Ok(Vec::new());

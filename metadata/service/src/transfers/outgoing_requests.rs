@@ -4,6 +4,7 @@
 //! answer. The answer then takes its place, and has neither the key nor the ETag.
 
 use super::Transfers;
+use super::incoming_requests::IncomingRequest;
 use messages::destruction::DestructionTarget;
 use messages::letters::{ErasureAnswer, ErasureRequest};
 use messages::metadata::{MetadataError, RecordIdentity};
@@ -19,9 +20,10 @@ use metadata_state::tables::{
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use types::id::{BucketId, ErasureRequestId, VersionId};
 use types::name::ObjectKey;
-use types::{ClusterId, codec};
+use types::{ClusterId, TenantId, codec};
 
 /// What is sealed. Fields are only added, also to the next two.
 #[derive(Serialize, Deserialize)]
@@ -35,16 +37,25 @@ pub(super) struct OutgoingRequest {
 }
 
 /// An object version with a record, and its erasure.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Subject {
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Subject {
     /// The number of the destruction, and the record's place there.
-    pub(super) at: (u64, u32),
-    pub(super) bucket: BucketId,
-    pub(super) key: ObjectKey,
-    pub(super) member: Option<String>,
-    pub(super) version: VersionId,
-    pub(super) record: RecordIdentity,
+    pub(crate) at: (u64, u32),
+    pub(crate) bucket: BucketId,
+    pub(crate) key: ObjectKey,
+    pub(crate) member: Option<String>,
+    pub(crate) version: VersionId,
+    pub(crate) record: RecordIdentity,
+    /// Only the search for equal objects needs these two.
+    #[serde(default)]
+    pub(crate) tenant: Option<TenantId>,
+    #[serde(default)]
+    pub(crate) sums: Vec<String>,
 }
+
+/// What other sites have asked for, read once for each destruction and bucket. A site whose request is missing is asked in
+/// return, which does no harm.
+pub(super) type Askers = BTreeMap<(u64, BucketId), Arc<BTreeMap<ObjectKey, Vec<IncomingRequest>>>>;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredAnswer {
@@ -80,6 +91,8 @@ impl Transfers {
             member: due.member.clone(),
             version: head.version,
             record: RecordIdentity::of(head.length.get(), &attributes, ranges),
+            tenant: None,
+            sums: Vec::new(),
         };
         self.ask_sites_for(subject).await
     }
@@ -157,15 +170,33 @@ impl Transfers {
         if sites.is_empty() {
             return Ok(sites);
         }
-        let (own, is_same) = (&subject.record, |it: &ErasureRequest| {
-            (&it.key, &it.member) == (&subject.key, &subject.member)
-        });
-        for (_, _, incoming) in self.incoming_requests(bucket).await? {
-            let is_for_it = |it: ErasureRequest| {
+        let (own, of) = (&subject.record, (subject.at.0, bucket));
+        let known = self.askers.lock().get(&of).cloned();
+        let askers = match known {
+            Some(askers) => askers,
+            None => {
+                let mut by_key = BTreeMap::<_, Vec<_>>::new();
+                for incoming in self.incoming_requests(bucket).await? {
+                    if let Some(request) = &incoming.request {
+                        by_key
+                            .entry(request.key.clone())
+                            .or_default()
+                            .push(incoming);
+                    }
+                }
+                Arc::clone(self.askers.lock().entry(of).or_insert(by_key.into()))
+            }
+        };
+        for incoming in askers.get(&subject.key).into_iter().flatten() {
+            let is_for_it = |it: &ErasureRequest| {
                 it.before.is_some() && incoming.versions.contains(&subject.version)
                     || (it.record.length, &it.record.etag) == (own.length, &own.etag)
             };
-            if incoming.request.filter(is_same).is_some_and(is_for_it) {
+            if incoming
+                .request
+                .as_ref()
+                .is_some_and(|it| it.member == subject.member && is_for_it(it))
+            {
                 sites.remove(&incoming.from);
             }
         }
@@ -269,12 +300,10 @@ impl Transfers {
     pub(crate) async fn add_sites(
         &self,
         number: u64,
-        targets: &[DestructionTarget],
-        findings: &mut [TargetFinding],
+        findings: &mut BTreeMap<u32, TargetFinding>,
     ) -> Result<(), MetadataError> {
         for StoredAnswer { index, finding, .. } in self.answers_to(number).await? {
-            let target = targets.get(index as usize);
-            if let Some(of) = findings.iter_mut().find(|it| Some(&it.target) == target)
+            if let Some(of) = findings.get_mut(&index)
                 && let Err(place) = of.sites.binary_search(&finding)
             {
                 of.sites.insert(place, finding);

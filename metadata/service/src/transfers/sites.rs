@@ -36,14 +36,17 @@ impl Transfers {
     }
 
     pub(crate) async fn decline_erasures(&self, bucket: BucketId) -> Result<(), MetadataError> {
-        self.answer_requests(bucket, true).await?;
+        let mut from = None;
+        while let (_, next @ Some(_)) = self.answer_requests(bucket, from, true).await? {
+            from = next;
+        }
         let (was, _) = self.erasures_asked_in(bucket).await?;
         self.set_site_secret(&SiteSecret::erasures(bucket), was, None)
             .await
     }
 
     pub(crate) async fn sites(&self) -> Result<SitesReport, MetadataError> {
-        let erasures = self.requested_erasures().await?;
+        let (erasures, more_erasures) = self.requested_erasures().await?;
         let outstanding = self.outstanding_erasures().await?;
         self.core
             .read(move |store| {
@@ -59,6 +62,7 @@ impl Transfers {
                     lags: lags(store, &[])?,
                     erasures,
                     outstanding,
+                    more_erasures,
                 })
             })
             .await
@@ -110,7 +114,10 @@ impl Transfers {
 
     pub(crate) async fn sites_health(&self) -> Result<SitesHealth, MetadataError> {
         // A ring key that is missing for a moment must not hide the health of the disks.
-        let requested_erasures = self.requested_erasures().await.map_or(0, |all| all.len());
+        let requested_erasures = self
+            .requested_erasures()
+            .await
+            .map_or(0, |(first, more)| first.len() + more);
         Ok(SitesHealth {
             lags: self.core.read(|store| lags(store, &[])).await?,
             requested_erasures,

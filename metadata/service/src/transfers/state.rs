@@ -34,7 +34,7 @@ impl Transfers {
         let incoming = self.incoming_requests(bucket).await?.into_iter();
         let by_key = self.erasures_asked_in(bucket).await?.1;
         all.unanswered_erasures = self.outgoing_requests(Some(bucket)).await?.len()
-            + incoming.filter(|(.., it)| it.answer.is_none()).count()
+            + incoming.filter(|it| it.answer.is_none()).count()
             + self.without_followed(by_key).await?.len();
         Ok(all)
     }

@@ -23,7 +23,6 @@ impl Job<Transfers> for TransferUpkeep {
         for command in transfers.core.read(due_commands).await? {
             transfers.propose_transfer(command).await?;
         }
-        transfers.hold_requests().await?;
         transfers.release_requests().await?;
         // Without its bucket, no carrier brings a request or its answer.
         for bucket in transfers

@@ -60,7 +60,7 @@ impl World {
             assert!(changed <= 1500, "it changes {changed} rows");
             let reply = machine.apply(command.clone());
             let row = DESTRUCTIONS.get(&machine.store, &number).unwrap().unwrap();
-            if reply != Reply::Done || row.next_target().is_none() {
+            if reply != Reply::Done || row.is_deleted() {
                 return reply;
             }
         }

@@ -6,10 +6,13 @@ use crate::service::Gateway;
 use messages::MetadataService;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{LookupRange, MetadataError};
-use strongroom_metadata::command::{ClusterCommand, Command, DeleteTarget, DestructionCommand};
+use messages::takedown::{ListEntry, ListSummary};
+use strongroom_metadata::command::{
+    ClusterCommand, Command, DeleteTarget, DestructionCommand, ListCommand,
+};
 use strongroom_metadata::feature_level::EXACT_ERASURES;
 use strongroom_metadata::reply::TransferRefusal;
-use strongroom_metadata::tables::{APPROVALS, DESTRUCTIONS, HEADS};
+use strongroom_metadata::tables::{APPROVALS, DESTRUCTIONS, HEADS, LIST_ENTRIES};
 use strongroom_metadata::{Refusal, Reply, ServerConfig};
 use types::id::VersionId;
 
@@ -134,4 +137,58 @@ async fn a_record_with_damaged_attributes_is_erased() {
     machine.write(|txn| HEADS.put(txn, &object, &head));
     assert_eq!(gateway.both_ask(&[gateway.record(&[version])]), Reply::Done);
     assert_eq!(gateway.left_after_waiting().await, [false, true]);
+}
+
+/// Operators approve only the list that is stored, and nobody changes it afterwards. Its plain names go when it is done.
+#[tokio::test(start_paused = true)]
+async fn only_the_approved_list_is_erased() {
+    let (gateway, version) = Gateway::before_exact_erasures().await;
+    let machine = &gateway.server.memory_log().0;
+    let apply = |command| {
+        machine.cluster(ClusterCommand::Destruction(DestructionCommand::List(
+            command,
+        )))
+    };
+    let entries = |versions| vec![ListEntry::Record(gateway.record(versions))];
+    let (versions, others) = ([version], [VersionId::new([9; 16])]);
+    let list = ListSummary::default().and(&entries(&versions));
+    let send = |entries| {
+        apply(ListCommand::Add {
+            before: ListSummary::default(),
+            entries,
+        })
+    };
+    let ask = |by| {
+        apply(ListCommand::Ask {
+            by,
+            reason: "order 7".to_owned(),
+            after_ms: WAIT_SECONDS * 1000,
+            list: list.clone(),
+        })
+    };
+    assert_eq!(
+        send(entries(&versions)),
+        Reply::Refused(Refusal::LevelTooLow)
+    );
+    gateway.server.core.raise_level().await.unwrap();
+    assert_eq!(send(entries(&[])), Reply::Refused(Refusal::BadDestruction));
+    assert_eq!(send(entries(&versions)), Reply::Done);
+    assert!(matches!(ask(1), Reply::Ids { .. }));
+    assert_eq!(send(entries(&others)), Reply::Done);
+    assert_eq!(
+        ask(2),
+        Reply::Refused(Refusal::Transfer(TransferRefusal::OtherList))
+    );
+    assert_eq!(gateway.left_after_waiting().await, [true, true]);
+
+    assert_eq!(send(entries(&versions)), Reply::Done);
+    assert_eq!(ask(2), Reply::Done);
+    assert_eq!(
+        send(entries(&others)),
+        Reply::Refused(Refusal::DestructionRuns)
+    );
+    assert_eq!(apply(ListCommand::Forget), Reply::Done);
+    assert_eq!(gateway.left_after_waiting().await, [false, true]);
+    gateway.passes(30).await;
+    assert_eq!(LIST_ENTRIES.scan(gateway.store(), &[]).count(), 0);
 }

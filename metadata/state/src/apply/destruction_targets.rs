@@ -2,25 +2,42 @@
 //!
 //! This changes rows of both halves, since nothing may be deleted that two operators have not named.
 
-use super::{ApplyResult, cluster, level_checks, namespace};
+use super::{ApplyError, ApplyResult, cluster, level_checks, namespace};
 use crate::command::DeleteTarget;
 use crate::feature_level;
+use crate::queries::erasure::targets::next_target;
 use crate::reply::Reply;
 use crate::store::txn::Txn;
+
+/// Most steps of a list in one command. Most steps change three rows.
+const LIST_STEPS: usize = 8;
 
 /// Deletes as much as one command may. Repeating it goes on. When everything is gone, it takes the names
 /// of deleted buckets out of stored answers.
 pub(super) fn apply(txn: &mut Txn<'_>, command: DeleteTarget) -> ApplyResult {
     level_checks::require_cluster_level(txn, feature_level::DELETION_TARGETS)?;
     level_checks::require_namespace_level(txn, feature_level::DELETION_TARGETS)?;
-    let due = cluster::destruction::due_target(txn, command.number)?;
-    let Some(target) = due else {
+    let row = cluster::destruction::due(txn, command.number)?;
+    if row.is_deleted() {
         namespace::target_deletion::forget_answers(txn)?;
         namespace::recoding::rewind_walks(txn)?;
         return Ok(Reply::Done);
-    };
-    if namespace::target_deletion::delete(txn, &target)? {
-        cluster::destruction::target_is_gone(txn, command.number)?;
+    }
+    for done in 0..row.list.map_or(1, |_| LIST_STEPS) {
+        match step(txn, command.number) {
+            Err(ApplyError::Refused(_)) if done > 0 => break,
+            taken => taken?,
+        }
     }
     Ok(Reply::Done)
+}
+
+fn step(txn: &mut Txn<'_>, number: u64) -> Result<(), ApplyError> {
+    let row = cluster::destruction::due(txn, number)?;
+    if let Some(target) = next_target(txn, &row)?
+        && namespace::target_deletion::delete(txn, &target)?
+    {
+        cluster::destruction::target_is_gone(txn, number)?;
+    }
+    Ok(())
 }

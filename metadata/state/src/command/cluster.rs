@@ -13,6 +13,7 @@ use messages::metadata::WallTime;
 use messages::named_keys::{NamedKeyChange, NewNamedKey};
 use messages::recovery::RecoveryPublicKey;
 use messages::shares::{ShareChange, ShareHolder};
+use messages::takedown::{ListEntry, ListSummary};
 use messages::trail::TrailHead;
 use serde::{Deserialize, Serialize};
 use types::cluster_settings::SettingValue;
@@ -512,6 +513,33 @@ pub enum DestructionCommand {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         uncleared: Vec<DiskId>,
     },
+    /// Needs level 10.
+    List(ListCommand),
+}
+
+/// The steps of a takedown list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ListCommand {
+    /// Appends a page. If nothing comes before it, it begins a new list.
+    Add {
+        before: ListSummary,
+        entries: Vec<ListEntry>,
+    },
+    /// As [`DestructionCommand::Ask`], for the stored list.
+    Ask {
+        by: u64,
+        reason: String,
+        after_ms: u64,
+        list: ListSummary,
+    },
+    /// Keeps the next entries, with what was found about them, in one sealed row.
+    Seal {
+        number: u64,
+        places: std::ops::Range<u32>,
+        sealed: Bytes,
+    },
+    /// Removes some entries of a list that is no longer needed.
+    Forget,
 }
 
 /// Deletes some of what the next target of a destruction still has, after the waiting time.

@@ -10,6 +10,7 @@ use messages::destruction::{DestructionTarget, ErasedBy};
 use messages::metadata::WallTime;
 use messages::named_keys::NamedKeyInfo;
 use messages::recovery::RecoveryKeyId;
+use messages::takedown::ListSummary;
 use messages::trail::TrailHead;
 use serde::{Deserialize, Serialize};
 use types::Label;
@@ -295,15 +296,32 @@ pub struct DestructionRow {
     /// Disks that may still have the copy of the metadata from before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub uncleared_disks: Vec<DiskId>,
+    /// In place of `targets`.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub list: Option<ListSummary>,
+    /// How many of its entries are sealed.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub sealed: u32,
 }
 
 impl DestructionRow {
     /// Stands where policies have the id of their holder, when a target is sealed.
     pub const OWNER: &str = "destruction";
 
-    /// What is deleted next. `None`: all targets are gone.
-    pub fn next_target(&self) -> Option<&DestructionTarget> {
-        self.targets.get(self.gone as usize)
+    /// Of its targets.
+    pub fn count(&self) -> u32 {
+        let named = u32::try_from(self.targets.len()).unwrap_or(u32::MAX);
+        self.list.as_ref().map_or(named, |list| list.records)
+    }
+
+    /// Whether all targets are gone.
+    pub fn is_deleted(&self) -> bool {
+        self.gone >= self.count()
+    }
+
+    /// Places in its list.
+    pub fn unsealed(&self) -> std::ops::Range<u32> {
+        self.sealed..self.list.as_ref().map_or(0, ListSummary::entries)
     }
 
     /// Whether it would still erase a record that was named by its key alone. Then it deletes nothing more.

@@ -9,7 +9,7 @@ use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
 /// An object, without its name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HashedObject {
     pub bucket: BucketId,
     /// SHA-256 of its row key in table `heads`.

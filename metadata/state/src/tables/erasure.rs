@@ -7,6 +7,13 @@ use serde::{Deserialize, Serialize};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListRow {
+    pub summary: messages::takedown::ListSummary,
+    /// Cluster time at which it goes, unless a destruction has it.
+    pub expires_ms: u64,
+}
+
 /// What an object version in the queue waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueStage {
@@ -27,7 +34,7 @@ pub struct QueuedRow {
     /// The number of the destruction, and the record's place there.
     pub at: (u64, u32),
     pub key: Option<ObjectKey>,
-    /// The operators have named it. Otherwise it is a copy.
+    /// The erasure waits while it is locked. Not so for a copy, nor in a list, where that would hold up all later records.
     pub is_named: bool,
     /// It was written in this erasure, without the member.
     pub is_rewritten: bool,

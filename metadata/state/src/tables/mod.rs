@@ -45,6 +45,7 @@ use messages::metadata::WallTime;
 use messages::policies::PolicyHolder;
 use messages::shares::{ShareHolder, ShareRule};
 use messages::sites::{ExportApproval, Site};
+use messages::takedown::ListEntry;
 use messages::trail::TrailHead;
 use serde::{Serialize, de::DeserializeOwned};
 use std::marker::PhantomData;
@@ -70,7 +71,7 @@ pub use dataset::{DatasetRow, DescriptionRow, GuardsRow, KeptHeadRow, NamedRevis
 pub use directories::{DirectoryRow, JobLabelRow, Mapping, MappingDigest, SignOutRow};
 pub use disk_classes::{SharedBlobRow, StagedBlobRow, StagingRow};
 pub use disk_content::DiskContentRow;
-pub use erasure::{OutcomeRow, QueueEnd, QueueKey, QueueStage, QueuedRow};
+pub use erasure::{ListRow, OutcomeRow, QueueEnd, QueueKey, QueueStage, QueuedRow};
 pub use healing::{AbsenceRow, Interruption, KEPT_INTERRUPTIONS, MaintenanceRow};
 pub use key::{
     ClusterIdKind, Descending, KEY_END, NamespaceIdKind, ReadKey, SweepKind, TableKey,
@@ -189,6 +190,10 @@ pub const CERTIFICATE_TRUST: Table<(), TrustRow> = Table::new(0x15, "trust");
 pub const RING_KEY: Table<(), RingRow> = Table::new(0x16, "ring");
 /// What operators keep for a restore.
 pub const RECOVERY: Table<(), RecoveryRow> = Table::new(0x2d, "recovery");
+/// The takedown list that an operator has sent last.
+pub const LIST: Table<(), ListRow> = Table::new(0x30, "list");
+/// By their places. Those of an earlier, longer list may follow.
+pub const LIST_ENTRIES: Table<u32, ListEntry> = Table::new(0x31, "list entries");
 /// Keys that seal the tokens of sessions.
 pub const TOKEN_KEYS: Table<u32, TokenKeyRow> = Table::new(0x33, "token keys");
 /// What destructions have deleted, and where copies of it are, sealed: by the destruction's number and the target's place.

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
-use icu_normalizer::ComposingNormalizerBorrowed;
+use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use messages::LabelNames;
 use messages::metadata::MetadataError;
 use std::fmt;
@@ -70,6 +70,13 @@ impl LabelArg {
 pub fn composed(text: &str) -> String {
     let normalizer = ComposingNormalizerBorrowed::new_nfc();
     normalizer.normalize(text).into_owned()
+}
+
+/// The other form.
+pub fn decomposed(text: &str) -> String {
+    DecomposingNormalizerBorrowed::new_nfd()
+        .normalize(text)
+        .into_owned()
 }
 
 /// Whether a command failed because of a label on its command line.

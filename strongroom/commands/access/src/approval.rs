@@ -110,6 +110,10 @@ fn command_for(subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
         ApprovalSubject::OneOperator => "strongroom key rule --operators 1".to_owned(),
         ApprovalSubject::NameLabels { .. } => "strongroom label load FILE".to_owned(),
         ApprovalSubject::Destroy { after_ms, targets } => begin_command(*after_ms, targets),
+        ApprovalSubject::EraseList { after_ms, list } => format!(
+            "{} --erase-list FILE  # or --follow BUCKET; {list}",
+            begin_command(*after_ms, &[])
+        ),
         ApprovalSubject::Relabel { bucket, label } => {
             let (label, id) = (names.text(label), bucket.get());
             format!("strongroom bucket relabel BUCKET \"{label}\" --id {id}")

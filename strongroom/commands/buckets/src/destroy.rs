@@ -1,6 +1,8 @@
 //! `strongroom destroy`: destroys what was deleted, for good. Two operators run the same command.
 
 pub(crate) mod copies;
+mod list;
+mod list_file;
 mod receipt;
 pub mod records;
 mod targets;
@@ -25,6 +27,9 @@ use versions::ChosenVersions;
 
 pub use targets::begin_command;
 
+const NO_RESTORE: &str = "afterwards no restore brings back anything that was deleted before the destruction \
+    began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys";
+
 #[derive(clap::Args)]
 pub struct Options {
     #[command(subcommand)]
@@ -48,7 +53,7 @@ enum Action {
         #[arg(long, value_name = "TIME", default_value = "1d", value_parser = parse_duration)]
         after: u64,
         #[command(flatten)]
-        selection: Selection,
+        selection: Box<Selection>,
         /// Only show what would be deleted first, what is locked, and where copies stay
         #[arg(long)]
         dry_run: bool,
@@ -78,6 +83,14 @@ enum Action {
 pub fn run(options: Options) -> Result<()> {
     let cluster = &options.cluster;
     match options.action {
+        Action::Begin {
+            reason,
+            after,
+            selection,
+            dry_run,
+        } if selection.is_list() => {
+            begin_list(cluster, (!dry_run).then_some(&reason), after, &selection)
+        }
         Action::Begin {
             after,
             selection,
@@ -152,10 +165,7 @@ fn show_plan(cluster: &Cluster, after_ms: u64, selection: &Selection) -> Result<
             );
         }
     }
-    eprintln!(
-        "strongroom: afterwards no restore brings back anything that was deleted before the destruction \
-         began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys"
-    );
+    eprintln!("strongroom: {NO_RESTORE}");
     match cluster.json {
         true => {
             let mut shown = plans.to_json();
@@ -193,6 +203,36 @@ fn begin(cluster: &Cluster, reason: &str, after_ms: u64, selection: &Selection) 
     }
 }
 
+/// Without a reason, it is a dry run.
+fn begin_list(
+    cluster: &Cluster,
+    reason: Option<&String>,
+    after_ms: u64,
+    selection: &Selection,
+) -> Result<()> {
+    let mut list = cluster.ask(async |servers: &RemoteMetadata| selection.list(servers).await)?;
+    let Some(reason) = reason else {
+        cluster.ask(async |servers: &RemoteMetadata| list.rehearse(servers, after_ms).await)?;
+        eprintln!("strongroom: {NO_RESTORE}");
+        match cluster.json {
+            true => write_json(&list.to_json())?,
+            false => write_line(&list.to_text())?,
+        }
+        return list.check();
+    };
+    list.check()?;
+    let shown = list.to_text() + "\n\n";
+    match cluster.ask(async |servers: &RemoteMetadata| list.ask(servers, reason, after_ms).await)? {
+        DestructionRequest::Approved => show_approval(cluster, after_ms, &shown),
+        DestructionRequest::Waiting { .. } if cluster.json => {
+            write_json(&json!({ "waiting": true, "list": list.summary }))
+        }
+        DestructionRequest::Waiting { .. } => write_line(&format!(
+            "{shown}Both operators approve this digest. If the other one has asked already, the waiting time, the list or its objects were different.\nnothing is destroyed yet. Another operator runs the same command within a day"
+        )),
+    }
+}
+
 fn show_request(
     cluster: &Cluster,
     asked: &DestructionRequest,
@@ -218,6 +258,10 @@ fn show_request(
             )),
         };
     }
+    show_approval(cluster, after_ms, &chosen.to_text())
+}
+
+fn show_approval(cluster: &Cluster, after_ms: u64, shown: &str) -> Result<()> {
     let number = all(cluster)?.last().map(|last| last.number);
     let number = number.context("the destruction is gone")?;
     let numbering =
@@ -225,12 +269,10 @@ fn show_request(
     match cluster.json {
         true => write_json(&json!({ "waiting": false, "number": number })),
         false if after_ms == 0 => write_line(&format!(
-            "{}destruction {number} begins now. Follow it with: strongroom destroy status\n{numbering}",
-            chosen.to_text()
+            "{shown}destruction {number} begins now. Follow it with: strongroom destroy status\n{numbering}",
         )),
         false => write_line(&format!(
-            "{}destruction {number} begins in {}. Until then: strongroom destroy cancel {number}\n{numbering}",
-            chosen.to_text(),
+            "{shown}destruction {number} begins in {}. Until then: strongroom destroy cancel {number}\n{numbering}",
             exact_duration(after_ms)
         )),
     }
@@ -245,7 +287,9 @@ fn rows(all: &[Destruction]) -> Vec<Vec<String>> {
             one.number.to_string(),
             one.reason.clone(),
             format!("{first} and {second}"),
-            targets_text(&one.targets),
+            one.list
+                .as_ref()
+                .map_or_else(|| targets_text(&one.targets), ToString::to_string),
             state(one),
         ]
     }));
@@ -272,6 +316,12 @@ fn state(one: &Destruction) -> String {
         .into_iter()
         .chain(slowest)
         .chain(missed)
+        .chain(
+            one.list
+                .as_ref()
+                .and(one.ended)
+                .map(|_| "the receipt has the outcome of each record".to_owned()),
+        )
         .collect();
     parts.join("; ")
 }
@@ -289,7 +339,12 @@ fn stage_text(one: &Destruction) -> String {
             obstacle,
             waiting,
         } => {
-            let deleted = format!("{gone} of {} deleted", one.targets.len());
+            let deleted = format!(
+                "{gone} of {} deleted",
+                one.list
+                    .as_ref()
+                    .map_or(one.targets.len(), |it| it.records as usize)
+            );
             let next = one
                 .targets
                 .get(usize::try_from(*gone).unwrap_or(usize::MAX));

@@ -1,5 +1,6 @@
 //! `strongroom dataset import` from media, and `strongroom dataset check`. The receiving cluster knows how far it is.
 
+use super::letters::{self, Mailbox};
 use super::sides::{self, Arrival, Consent, Incoming};
 use crate::workers::with_progress;
 use anyhow::Context;
@@ -92,6 +93,7 @@ pub(crate) fn import(
                 eprintln!("removed the bucket {bucket} again");
             }
         })?;
+    take_letters(Mailbox(client, bucket), &media);
     let (done, is_repeated) = (AtomicU64::new(0), arrival.repeated);
     let all = media
         .groups
@@ -114,7 +116,22 @@ pub(crate) fn import(
         .receipt
         .clone()
         .unwrap_or_else(|| format!("receipt-{}.json", &media.id.to_string()[..8]).into());
+    let lines = Mailbox(client, bucket).as_lines(
+        &TransferHeader::parse(&header)
+            .map_err(anyhow::Error::msg)?
+            .from,
+    )?;
     files::write(&path, receipt.as_bytes(), FileAccess::Public)?;
+    let more = letters::beside(&path);
+    if !lines.is_empty() {
+        files::write(&more, lines.as_bytes(), FileAccess::Public)?;
+        eprintln!(
+            "strongroom: keep {} beside the receipt; it has the answers to requests to erase",
+            more.display()
+        );
+    } else if more.exists() {
+        std::fs::remove_file(more)?;
+    }
     if let Some(folder) = options
         .spool
         .as_ref()
@@ -154,6 +171,24 @@ pub(crate) fn import(
     arrival
         .warning()
         .map_or(Ok(()), |warning| write_line(&warning))
+}
+
+/// They have no parity, because the next transfer has them again.
+fn take_letters(mailbox: Mailbox<'_>, media: &Media) {
+    for folder in &media.folders {
+        let paths = [
+            folder.join(letters::FILE),
+            folder.join(letters::FILE.to_lowercase()),
+        ];
+        if let Some(path) = paths.iter().find(|it| it.exists())
+            && let Err(error) = mailbox.take_file(path)
+        {
+            eprintln!(
+                "strongroom: not all requests to erase in {} have arrived: {error:#}",
+                path.display()
+            );
+        }
+    }
 }
 
 /// Goes on until the receipt is signed, or no group has the next pack. Groups that are lost are taken out.

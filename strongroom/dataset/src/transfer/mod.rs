@@ -6,6 +6,7 @@
 //! from_media.rs   media --> receiver
 //! replication.rs  sender --> receiver, again and again, for each bucket
 //! round.rs        one round of one bucket
+//! letters.rs      requests to erase, and their answers
 //! equality.rs     the proof that both sites have the same
 //! failover.rs     what a promotion would lack
 //! mirror.rs       what a bucket has sent and received; promotion and the way back
@@ -14,6 +15,7 @@
 pub(super) mod equality;
 pub(super) mod failover;
 pub(super) mod from_media;
+mod letters;
 pub(super) mod mirror;
 pub(super) mod replication;
 mod round;

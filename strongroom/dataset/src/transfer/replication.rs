@@ -118,6 +118,7 @@ pub(crate) fn replicate(near: &S3Client, options: &Options, as_json: bool) -> Re
             brings_back: options.bring_back_erased,
         },
         as_json,
+        letters_due: Mutex::default(),
     };
     match options.once {
         true => once(&link, options),
@@ -193,6 +194,28 @@ fn round(link: &Link<'_>, options: &Options, bucket: &str) -> Result<()> {
 }
 
 fn chosen(link: &Link<'_>, options: &Options) -> Result<BTreeSet<String>> {
+    let mut chosen: BTreeSet<_> = options.sources.iter().map(|it| it.bucket.clone()).collect();
+    if !options.all {
+        return Ok(chosen);
+    }
+    for name in own_buckets(link.near)? {
+        match Transfers::of(link.near, &name) {
+            Err(error)
+                if refusal(&error).is_some_and(|it| [403, 404].contains(&it.status.as_u16())) => {}
+            found => chosen.extend(
+                found?
+                    .replications
+                    .iter()
+                    .any(|it| it.site == link.site)
+                    .then_some(name),
+            ),
+        }
+    }
+    Ok(chosen)
+}
+
+/// Without data set versions.
+pub(crate) fn own_buckets(client: &S3Client) -> Result<Vec<String>> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Listed {
@@ -209,32 +232,18 @@ fn chosen(link: &Link<'_>, options: &Options) -> Result<BTreeSet<String>> {
     struct Bucket {
         name: String,
     }
-    let mut chosen: BTreeSet<_> = options.sources.iter().map(|it| it.bucket.clone()).collect();
-    if !options.all {
-        return Ok(chosen);
-    }
-    let listed = link.near.prepare(Method::GET, "").persistent().send();
+    let listed = client.prepare(Method::GET, "").persistent().send();
     let listed: Listed = parse_document(&listed.context("listing the buckets")?.body)?;
-    for Bucket { name } in listed.buckets.bucket {
-        if BucketName::try_from(name.clone())?
-            .version_number()
-            .is_some()
-        {
-            continue;
-        }
-        match Transfers::of(link.near, &name) {
-            Err(error)
-                if refusal(&error).is_some_and(|it| [403, 404].contains(&it.status.as_u16())) => {}
-            found => chosen.extend(
-                found?
-                    .replications
-                    .iter()
-                    .any(|it| it.site == link.site)
-                    .then_some(name),
-            ),
-        }
-    }
-    Ok(chosen)
+    let is_version = |name: &String| {
+        BucketName::try_from(name.clone()).is_ok_and(|it| it.version_number().is_some())
+    };
+    Ok(listed
+        .buckets
+        .bucket
+        .into_iter()
+        .map(|it| it.name)
+        .filter(|it| !is_version(it))
+        .collect())
 }
 
 /// Says when something that is tried again and again begins to fail, fails otherwise, or works again.

@@ -1,7 +1,8 @@
 //! One round of a bucket's replication. It keeps no state: it asks the mirror what it has.
 
+use super::letters::Mailbox;
 use super::mirror::Transfers;
-use super::sides::{self, Consent, EarlierBuild, Incoming, Outgoing, PackCursor, ask};
+use super::sides::{self, Consent, Incoming, Outgoing, PackCursor};
 use crate::pace::Pace;
 use crate::versions;
 use anyhow::{Context, Result, ensure};
@@ -10,8 +11,11 @@ use cli::client::s3_client::{S3Client, persist, refusal};
 use host::size::size;
 use host::stdout::{write_exact, write_line};
 use messages::metadata::AUTOMATIC_VERSIONS;
+use parking_lot::Mutex;
 use reqwest::Method;
 use serde_json::json;
+use std::collections::BTreeMap;
+use std::time::Instant;
 use types::reason::Reason;
 
 /// What the buckets of one command share.
@@ -22,6 +26,8 @@ pub(super) struct Link<'a> {
     pub(super) pace: Pace,
     pub(super) consent: Consent,
     pub(super) as_json: bool,
+    /// For each bucket, when all its letters are carried again. That takes at most a tenth of the time.
+    pub(super) letters_due: Mutex<BTreeMap<String, Instant>>,
 }
 
 pub(super) struct Round<'a> {
@@ -51,9 +57,7 @@ impl<'a> Round<'a> {
         };
         let caught_up = round.catch_up();
         // Requests to erase also reach a site that takes no transfers, such as a promoted one.
-        let told = round
-            .exchange_letters()
-            .context("carrying requests to erase");
+        let told = round.exchange_letters();
         caught_up.and(told)?;
         ensure!(round.troubles.is_empty(), "{}", round.troubles.join("\n"));
         Ok(())
@@ -147,6 +151,7 @@ impl<'a> Round<'a> {
             pace,
             consent,
             as_json,
+            ..
         } = self.link;
         self.mirror.create(far)?;
         let (mut cursor, mut bytes, mut first) =
@@ -203,26 +208,28 @@ impl<'a> Round<'a> {
 
     /// Requests and answers go both ways, and then the news that the answers have arrived.
     fn exchange_letters(&self) -> Result<()> {
-        let sides = [
-            (self.link.near, self.bucket),
-            (&self.link.far, &self.mirror.bucket),
-        ];
-        let mut letters: Vec<String> = Vec::new();
-        for (step, (client, bucket)) in sides.into_iter().cycle().take(4).enumerate() {
-            if step >= 2 && letters.is_empty() {
-                break;
-            }
-            letters = match ask(
-                client,
-                Method::POST,
-                bucket,
-                &[("letters", "")],
-                &json!(letters).to_string(),
-            ) {
-                // The requests stay outstanding.
-                Err(error) if error.is::<EarlierBuild>() => break,
-                answer => answer?,
-            };
+        let (near, far) = (
+            Mailbox(self.link.near, self.bucket),
+            Mailbox(&self.link.far, &self.mirror.bucket),
+        );
+        let ours = near.exchange(&[])?;
+        let theirs = far.exchange(&ours)?;
+        if !theirs.is_empty()
+            && let news @ [_, ..] = &near.exchange(&theirs)?[..]
+        {
+            far.exchange(news)?;
+        }
+        let (began, due) = (
+            Instant::now(),
+            self.link.letters_due.lock().get(self.bucket).copied(),
+        );
+        if due.is_none_or(|due| due <= began) {
+            near.send_rest(ours, |letters| far.exchange(letters))?;
+            far.send_rest(theirs, |letters| near.exchange(letters))?;
+            self.link
+                .letters_due
+                .lock()
+                .insert(self.bucket.to_owned(), began + began.elapsed() * 10);
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! `strongroom dataset export`. It keeps no state: the media say which packs they have.
 
+use super::letters::{self, Mailbox};
 use super::mirror::Transfers;
 use super::sides::{self, LedgerEntry, Outgoing, PackCursor};
 use crate::workers::with_progress;
@@ -9,10 +10,12 @@ use cli::arguments::quota;
 use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, persist, refusal};
 use cli::output::json_text::write_json;
+use host::files::FileAccess;
 use host::size::size;
 use host::stdout::write_line;
 use media::Packs;
 use media::group::{self, Group, GroupWriter};
+use messages::metadata::TransferHeader;
 use messages::usage::LimitChange;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -96,6 +99,22 @@ pub(crate) fn export(client: &S3Client, options: &Options, as_json: bool) -> Res
         );
     }
     let all = export.measure()?;
+    let header = &export.outgoing.header;
+    let lines = Mailbox(client, bucket).as_lines(
+        &TransferHeader::parse(header)
+            .map_err(anyhow::Error::msg)?
+            .to,
+    )?;
+    if !lines.is_empty() {
+        let folder = media::folder_on(&options.media[0], id);
+        media::prepare(&folder, header)?;
+        host::files::write(
+            &folder.join(letters::FILE),
+            lines.as_bytes(),
+            FileAccess::Public,
+        )?;
+        rooms[0] = rooms[0].saturating_sub(lines.len() as u64);
+    }
     with_progress(&written, all, || {
         for (medium, room) in options.media.iter().zip(rooms) {
             export
@@ -277,6 +296,10 @@ pub(crate) fn confirm(
     let confirmed = sides::confirm(client, bucket, &host::files::read_text(receipt)?);
     let entry =
         confirmed.with_context(|| format!("confirming {} for {bucket}", receipt.display()))?;
+    let more = letters::beside(receipt);
+    if more.exists() {
+        Mailbox(client, bucket).take_file(&more)?;
+    }
     match as_json {
         true => write_json(&entry),
         false => write_line(&format!(

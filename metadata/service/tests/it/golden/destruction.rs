@@ -6,12 +6,15 @@ use messages::approvals::ApprovalSubject;
 use messages::destruction::{DestructionTarget, ErasedBy};
 use messages::metadata::WallTime;
 use messages::policies::PolicyHolder;
+use messages::takedown::{ListEntry, ListSummary};
 use strongroom_metadata::Refusal;
+use strongroom_metadata::command::ListCommand;
 use strongroom_metadata::command::{
     ClusterCommand, Command, Commit, CommittedLocation, DeleteTarget, DestructionCommand,
     NamespaceCommand,
 };
 use strongroom_metadata::tables::*;
+use strongroom_metadata::tables::{LIST, LIST_ENTRIES, ListRow};
 use types::id::{BucketId, NodeId, VersionId};
 
 fn accounts() -> [(&'static str, SealedAccount); 5] {
@@ -97,6 +100,20 @@ fn erased() -> ErasedBy {
     }
 }
 
+fn listed() -> ListEntry {
+    ListEntry::Record(DestructionTarget::Record {
+        bucket: BucketId::new(5),
+        name: "corpus".to_owned().try_into().unwrap(),
+        key: crate::fixture::key("a/b"),
+        member: None,
+        versions: vec![VersionId::new([1; 16])],
+    })
+}
+
+fn list() -> ListSummary {
+    ListSummary::default().and(&[listed()])
+}
+
 pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
     use DestructionCommand as D;
     let (number, by) = (7, erased());
@@ -109,6 +126,31 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
     let steps = [
         ("ask for destruction", ask(Vec::new())),
         ("ask for destruction of a bucket", ask(targets())),
+        (
+            "add to list",
+            D::List(ListCommand::Add {
+                before: ListSummary::default(),
+                entries: vec![listed()],
+            }),
+        ),
+        (
+            "ask for list",
+            D::List(ListCommand::Ask {
+                by: 1,
+                reason: "order 7".to_owned(),
+                after_ms: 0,
+                list: list(),
+            }),
+        ),
+        (
+            "seal list",
+            D::List(ListCommand::Seal {
+                number,
+                places: 0..1,
+                sealed: Bytes::from_static(b"sealed"),
+            }),
+        ),
+        ("forget list", D::List(ListCommand::Forget)),
         ("cancel destruction", D::Cancel { number }),
         (
             "seal target",
@@ -157,6 +199,8 @@ pub(super) fn refusals() -> Vec<(&'static str, Refusal)> {
 
 pub(super) fn rows(g: &mut Samples) {
     let asked = DestructionRow {
+        list: None,
+        sealed: 0,
         reason: "the project has ended".to_owned(),
         operators: [1, 2],
         approved: WallTime(1001),
@@ -202,6 +246,26 @@ pub(super) fn rows(g: &mut Samples) {
         &(7, 1),
         &Bytes::from_static(b"sealed"),
     );
+    g.check_row(
+        "destruction of a list",
+        &DESTRUCTIONS,
+        &7,
+        &DestructionRow {
+            list: Some(list()),
+            sealed: 1,
+            ..with_keys
+        },
+    );
+    g.check_row(
+        "list",
+        &LIST,
+        &(),
+        &ListRow {
+            summary: list(),
+            expires_ms: 9,
+        },
+    );
+    g.check_row("list entry", &LIST_ENTRIES, &0, &listed());
     let object = |bucket| HashedObject::new(BucketId::new(bucket), &crate::fixture::key("a/b"));
     let at = (object(5), VersionId::new([1; 16]), VersionId::new([2; 16]));
     g.check_row(

@@ -25,6 +25,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     use TransferCommand as T;
     let (bucket, object, version) = (BUCKET, object(), VERSION);
     let verdict = ShardVerdict {
+        at: None,
         version,
         obstacle: Some(ErasureObstacle::Linked),
     };
@@ -116,13 +117,14 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     steps.into_iter().chain([ask]).collect()
 }
 
-pub(super) fn refusals() -> [(&'static str, Refusal); 7] {
+pub(super) fn refusals() -> [(&'static str, Refusal); 8] {
     [
         ("inexact erasure", TransferRefusal::Inexact),
         ("sender behind", TransferRefusal::SenderBehind(7)),
         ("state kept", TransferRefusal::StateKept),
         ("no such state", TransferRefusal::NoSuchState),
         ("awaits destruction", TransferRefusal::AwaitsDestruction),
+        ("other list", TransferRefusal::OtherList),
         ("former source", TransferRefusal::FormerSource),
         ("receipt forgotten", TransferRefusal::ReceiptForgotten(7)),
     ]

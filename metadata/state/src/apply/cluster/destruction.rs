@@ -16,6 +16,7 @@ use crate::apply::level_checks::require_cluster_level;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::DestructionCommand;
 use crate::feature_level;
+use crate::queries::erasure::targets::has_stale_list;
 use crate::queries::ring_seals::{is_ready_to_erase, keepable_key, open_destruction};
 use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply, TransferRefusal};
@@ -30,6 +31,7 @@ use messages::approvals::ApprovalSubject;
 use messages::destruction::{DestructionTarget, MAX_REASON, MAX_TARGETS, MAX_WAIT_MS};
 use messages::metadata::WallTime;
 use messages::records::MAX_RECORD_VERSIONS;
+use messages::takedown::ListSummary;
 use types::id::BucketId;
 
 pub(in crate::apply) fn apply(
@@ -44,7 +46,8 @@ pub(in crate::apply) fn apply(
             reason,
             after_ms,
             targets,
-        } => ask(txn, wall, *by, reason, *after_ms, targets),
+        } => ask(txn, wall, (*by, reason), *after_ms, targets, None),
+        DestructionCommand::List(command) => super::takedown::apply(txn, wall, command),
         DestructionCommand::Cancel { number } => {
             let row = open(txn, *number)?;
             if row.begun.is_some() {
@@ -95,16 +98,16 @@ fn open(rows: &impl Rows, number: u64) -> Result<DestructionRow, ApplyError> {
     Ok(row.ok_or(Refusal::NoSuchDestruction)?)
 }
 
-fn ask(
+pub(super) fn ask(
     txn: &mut Txn<'_>,
     wall: WallTime,
-    by: u64,
-    reason: &str,
+    (by, reason): (u64, &str),
     after_ms: u64,
     targets: &[DestructionTarget],
+    list: Option<&ListSummary>,
 ) -> ApplyResult {
-    let is_list = targets.len() <= MAX_TARGETS && targets.is_sorted_by(|one, next| one < next);
-    if !approvals::is_reason(reason, MAX_REASON) || after_ms > MAX_WAIT_MS || !is_list {
+    let is_set = targets.len() <= MAX_TARGETS && targets.is_sorted_by(|one, next| one < next);
+    if !approvals::is_reason(reason, MAX_REASON) || after_ms > MAX_WAIT_MS || !is_set {
         return Err(Refusal::BadDestruction.into());
     }
     if targets.iter().any(DestructionTarget::is_record) {
@@ -114,9 +117,12 @@ fn ask(
     if open_destruction(txn)?.is_some() {
         return Err(Refusal::DestructionRuns.into());
     }
-    let subject = ApprovalSubject::Destroy {
-        after_ms,
-        targets: targets.to_vec(),
+    let subject = match list.cloned() {
+        Some(list) => ApprovalSubject::EraseList { after_ms, list },
+        None => ApprovalSubject::Destroy {
+            after_ms,
+            targets: targets.to_vec(),
+        },
     };
     if let Some(waits) = approvals::decide(txn, by, &subject, reason)? {
         return Ok(waits);
@@ -134,6 +140,8 @@ fn ask(
         gone: 0,
         old_recovery_keys: Vec::new(),
         uncleared_disks: Vec::new(),
+        list: list.cloned(),
+        sealed: 0,
     };
     let number = allocate_ids(txn, ClusterIdKind::Approval, 1)?;
     DESTRUCTIONS.put(txn, &number, &row);
@@ -158,20 +166,12 @@ fn check_versions(rows: &impl Rows, targets: &[DestructionTarget]) -> Result<(),
 }
 
 /// A destruction that has not begun, and whose waiting time is over.
-fn due(rows: &impl Rows, number: u64) -> Result<DestructionRow, ApplyError> {
+pub(in crate::apply) fn due(rows: &impl Rows, number: u64) -> Result<DestructionRow, ApplyError> {
     let row = open(rows, number)?;
     match row.begun.is_none() && cluster_time_ms(rows)? >= row.begins_ms {
         true => Ok(row),
         false => Err(Refusal::NoSuchDestruction.into()),
     }
-}
-
-/// What is deleted next for a destruction. `None`: everything is gone.
-pub(in crate::apply) fn due_target(
-    rows: &impl Rows,
-    number: u64,
-) -> Result<Option<DestructionTarget>, ApplyError> {
-    Ok(due(rows, number)?.next_target().cloned())
 }
 
 /// Notes that the next target is gone.
@@ -188,7 +188,7 @@ fn begin(txn: &mut Txn<'_>, wall: WallTime, number: u64) -> ApplyResult {
         return Ok(Reply::Done);
     }
     let mut row = due(txn, number)?;
-    if row.next_target().is_some() {
+    if !row.is_deleted() || !row.unsealed().is_empty() || has_stale_list(txn)? {
         return Err(Refusal::NoSuchDestruction.into());
     }
     let ring = RING_KEY.get(txn, &())?.unwrap_or_default();
@@ -228,7 +228,10 @@ fn remove_plain_names(txn: &mut Txn<'_>) -> Result<(), StoreError> {
     }
     let requests: Vec<_> = APPROVALS.entries(txn, &[]).collect::<Result<_, _>>()?;
     for (number, row) in requests {
-        if matches!(row.subject, ApprovalSubject::Destroy { .. }) {
+        if matches!(
+            row.subject,
+            ApprovalSubject::Destroy { .. } | ApprovalSubject::EraseList { .. }
+        ) {
             APPROVALS.delete(txn, &number);
         }
     }

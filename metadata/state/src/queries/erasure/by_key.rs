@@ -37,7 +37,7 @@ pub(crate) fn due_record(
             member,
             ..
         },
-    ) = row.next_target()
+    ) = row.targets.get(row.gone as usize)
     else {
         return Ok(None);
     };

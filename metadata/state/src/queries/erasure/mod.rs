@@ -4,6 +4,7 @@ pub(crate) mod by_key;
 pub mod equals;
 pub mod queue;
 pub mod record_versions;
+pub mod targets;
 
 use crate::queries::versions::{self, VersionCursor, find_named};
 use crate::store::StoreError;
@@ -119,18 +120,18 @@ pub fn keys_after(
     bucket: BucketId,
     after: Option<ObjectKey>,
 ) -> Result<(Vec<ObjectKey>, Option<ObjectKey>), StoreError> {
-    let (keys, next) = lengths_after(rows, bucket, after)?;
+    let (keys, next) = heads_after(rows, bucket, after)?;
     Ok((keys.into_iter().map(|(key, _)| key).collect(), next))
 }
 
-/// Uploads and delete markers have the length 0.
-type Lengths = Vec<(ObjectKey, u64)>;
+/// Uploads and delete markers have no head.
+type Heads = Vec<(ObjectKey, Option<HeadRow>)>;
 
-fn lengths_after(
+fn heads_after(
     rows: &impl Rows,
     bucket: BucketId,
     after: Option<ObjectKey>,
-) -> Result<(Lengths, Option<ObjectKey>), StoreError> {
+) -> Result<(Heads, Option<ObjectKey>), StoreError> {
     let end = prefix_end(&bucket.bytes()).ok_or(StoreError::Damaged)?;
     let from = after.map_or(Some(bucket.bytes()), |after| {
         prefix_end(&(bucket, after).bytes())
@@ -139,21 +140,21 @@ fn lengths_after(
     let stored = versions::walk(rows, &VersionCursor::at(from.clone()), &end);
     let kept = KEPT_HEADS.entries_between(rows, &from, &end);
     let uploads = UPLOADS.entries_between(rows, &from, &end);
-    let pages: [Result<Lengths, StoreError>; 3] = [
+    let pages: [Result<Heads, StoreError>; 3] = [
         stored
             .map(|found| {
                 found.map(|it| match it.version {
-                    KeptVersion::Object(head) => (it.key.1, head.length.get()),
-                    KeptVersion::DeleteMarker(_) => (it.key.1, 0),
+                    KeptVersion::Object(head) => (it.key.1, Some(head)),
+                    KeptVersion::DeleteMarker(_) => (it.key.1, None),
                 })
             })
             .take(MAX_READ)
             .collect(),
-        kept.map(|row| row.map(|(key, it)| (key.1, it.head.length.get())))
+        kept.map(|row| row.map(|(key, it)| (key.1, Some(it.head))))
             .take(MAX_READ)
             .collect(),
         uploads
-            .map(|row| Ok((row?.0.1, 0)))
+            .map(|row| Ok((row?.0.1, None)))
             .take(MAX_READ)
             .collect(),
     ];

@@ -1,5 +1,6 @@
 //! What the erasure that is under way waits for.
 
+use super::targets::{next_target, records_of};
 use crate::queries::copies::is_alive;
 use crate::queries::ring_seals::open_destruction;
 use crate::queries::time::cluster_time_ms;
@@ -14,7 +15,7 @@ use crate::tables::{
     QueuedRow, TableKey,
 };
 use messages::destruction::DestructionTarget;
-use messages::metadata::{ObjectVersion, WallTime};
+use messages::metadata::{ObjectVersion, ShardVerdict, WallTime};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
@@ -28,8 +29,14 @@ pub struct DueErasure {
     pub at: (u64, u32),
     pub approved: WallTime,
     pub member: Option<String>,
-    /// The other members that it erases from the same versions.
-    pub other_members: Vec<String>,
+    pub is_listed: bool,
+}
+
+impl DueErasure {
+    /// Whether a verdict is about its member. Earlier gateways do not say, and a list moves on too quickly for that.
+    pub fn takes(&self, verdict: &ShardVerdict) -> bool {
+        self.member.is_some() && verdict.at.map_or(!self.is_listed, |at| at == self.at)
+    }
 }
 
 /// What an object version in the queue is now.
@@ -57,7 +64,7 @@ pub fn due_erasure(rows: &impl Rows) -> Result<Option<DueErasure>, StoreError> {
     };
     let Some(DestructionTarget::Record {
         member, versions, ..
-    }) = row.next_target()
+    }) = next_target(rows, &row)?
     else {
         return Ok(None);
     };
@@ -67,20 +74,31 @@ pub fn due_erasure(rows: &impl Rows) -> Result<Option<DueErasure>, StoreError> {
     {
         return Ok(None);
     }
-    let others = row.targets.iter().filter_map(|target| match target {
-        DestructionTarget::Record { member: other, .. }
-            if other != member && target.versions() == versions =>
-        {
-            other.clone()
-        }
-        _ => None,
-    });
     Ok(Some(DueErasure {
         at: (number, row.gone),
         approved: row.approved,
-        member: member.clone(),
-        other_members: others.collect(),
+        member,
+        is_listed: row.list.is_some(),
     }))
+}
+
+/// The other members that the destruction erases from the same versions as its next record.
+///
+/// # Errors
+/// When the store is broken.
+pub fn other_members(rows: &impl Rows) -> Result<Vec<String>, StoreError> {
+    let mut others = Vec::new();
+    if let Some((_, row)) = open_destruction(rows)?
+        && let Some(next) = next_target(rows, &row)?
+        && let Some((key, _)) = next.record()
+    {
+        for (_, other) in records_of(rows, &row, 0, (next.bucket(), key))? {
+            if other != next && other.versions() == next.versions() {
+                others.extend(other.record().and_then(|(_, member)| member.cloned()));
+            }
+        }
+    }
+    Ok(others)
 }
 
 /// The first rows whose keys begin with these bytes.

@@ -8,6 +8,7 @@
 //! is clear is read. What is not is refused, with the line and the reason.
 
 use anyhow::{Context, Result, bail, ensure};
+use cli::arguments::csv_rows::{SEPARATORS, records};
 use cli::client::label_names::composed;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -146,7 +147,7 @@ fn line_at(text: &str, offset: usize) -> usize {
 
 /// Reads a table with a line of headings. The separator is the one with which a line has the headings.
 fn read_table(text: &str) -> Result<Vec<Row>> {
-    for separator in [b',', b';', b'\t', b'|'] {
+    for separator in SEPARATORS {
         let records = records(text, separator)?;
         let heading = records.iter().position(|(_, cells)| {
             let columns: Vec<_> = cells.iter().filter_map(|cell| column(cell)).collect();
@@ -158,33 +159,6 @@ fn read_table(text: &str) -> Result<Vec<Row>> {
         }
     }
     bail!("no line has the headings kind, number, name, abbreviation and colour")
-}
-
-/// Non-empty records of a table, each with its first line.
-fn records(text: &str, separator: u8) -> Result<Vec<(usize, Vec<String>)>> {
-    let mut reader = csv::ReaderBuilder::new();
-    let reader = reader
-        .delimiter(separator)
-        .has_headers(false)
-        .flexible(true);
-    let mut reader = reader.from_reader(text.as_bytes());
-    let (mut line, mut counted) = (1, 0);
-    let mut records = Vec::new();
-    for record in reader.records() {
-        let record = record?;
-        let start = record.position().map_or(0, |position| position.byte());
-        let start = usize::try_from(start)?;
-        // The reader counts empty lines as the beginning of the record below them.
-        let empty = text[start..].bytes().take_while(|byte| *byte == b'\n');
-        let start = start + empty.count();
-        line += text[counted..start].matches('\n').count();
-        counted = start;
-        let cells: Vec<String> = record.iter().map(str::to_owned).collect();
-        if cells.iter().any(|cell| !cell.trim().is_empty()) {
-            records.push((line, cells));
-        }
-    }
-    Ok(records)
 }
 
 type Record = (usize, Vec<String>);

@@ -12,13 +12,17 @@ use messages::letters::ErasureAnswer;
 use messages::metadata::WallTime;
 use messages::records::{ELSEWHERE, TargetFinding, TargetOutcome};
 use messages::sites::OutstandingExports;
+use messages::takedown::SumFinding;
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
 use std::path::Path;
 
+/// That of the longest list, saved as UTF-16.
+const MAX_RECEIPT_BYTES: u64 = 128 << 20;
+
 pub(super) fn verify(path: &Path, ca: &Path, as_json: bool) -> Result<()> {
     let ca = host::files::read_certificate(ca)?;
-    let text = host::files::read_text(path)?;
+    let text = host::files::read_text_up_to(path, MAX_RECEIPT_BYTES)?;
     let read = read(&text, &ca).with_context(|| format!("verifying {}", path.display()));
     let (receipt, signer) = read?;
     match as_json {
@@ -98,6 +102,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
         let why = "this receipt is from before feature level 9, and the member may still be there. Erase it again to find out";
         vec!["NOT CHECKED".to_owned(), format!("{target}: {why}")]
     }));
+    rows.extend(list_rows(receipt));
     let others = [
         ("because", receipt.reason.clone()),
         (
@@ -123,6 +128,54 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
     table(&rows)
 }
 
+/// The sums of a list, and its totals.
+fn list_rows(receipt: &DestructionReceipt) -> Vec<Vec<String>> {
+    let Some(list) = &receipt.list else {
+        return Vec::new();
+    };
+    let of_sum = |it: &SumFinding| {
+        let place = it
+            .target
+            .bucket
+            .map_or_else(|| "all buckets".to_owned(), |it| it.to_string());
+        vec![
+            it.outcome.to_string(),
+            format!("sum {} among the objects of {place}", it.target.sum),
+        ]
+    };
+    let mut rows = Vec::from_iter(receipt.sums.iter().map(of_sum));
+    let totals = |all: Vec<TargetOutcome>| {
+        let kinds = [
+            TargetOutcome::Erased,
+            TargetOutcome::NotFound,
+            TargetOutcome::Outstanding,
+        ];
+        kinds
+            .map(|kind| format!("{} {kind}", all.iter().filter(|it| **it == kind).count()))
+            .join(", ")
+    };
+    let mut add = |name: &str, value| rows.push(vec![name.to_owned(), value]);
+    add("list", list.digest.clone());
+    add(
+        "records here",
+        totals(receipt.findings.iter().map(|it| it.outcome).collect()),
+    );
+    if list.sums > 0 {
+        add(
+            "sums",
+            totals(receipt.sums.iter().map(|it| it.outcome).collect()),
+        );
+        add(
+            "NOT CHECKED",
+            format!(
+                "members of archives, and {} object versions whose sums are not known",
+                receipt.not_checked
+            ),
+        );
+    }
+    rows
+}
+
 /// Nobody has looked whether the member was gone afterwards, or had ever been there.
 fn is_unchecked(target: &DestructionTarget) -> bool {
     target.is_inexact()
@@ -145,12 +198,14 @@ fn has_erased_all(receipt: &DestructionReceipt, site: &str) -> bool {
                 Some(ErasureAnswer::Followed(_) | ErasureAnswer::NotHeld)
             )
         };
-        finding.outcome == TargetOutcome::Erased
+        (finding.outcome == TargetOutcome::Erased || finding.target.versions() == [ELSEWHERE])
             && !answers.is_empty()
             && answers.iter().all(|it| is_gone(it.answer))
     };
     !receipt.findings.is_empty()
-        && receipt.targets.len() == receipt.findings.len()
+        && (receipt.list.is_some() || receipt.targets.len() == receipt.findings.len())
+        // No site is asked for a sum.
+&& receipt.sums.iter().all(|it| it.outcome == TargetOutcome::Erased)
         && receipt.findings.iter().all(has_erased)
 }
 
@@ -207,6 +262,9 @@ mod tests {
         let own = authority();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let receipt = DestructionReceipt {
+            list: None,
+            sums: Vec::new(),
+            not_checked: 0,
             destruction: 7,
             reason: "the project \"corpus\" has ended".to_owned(),
             operators: [1, 2],

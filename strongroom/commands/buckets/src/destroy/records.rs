@@ -11,15 +11,18 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::date::date;
 use host::stdout::write_line;
-use messages::copies::{KeySearch, UNKNOWN_COPIES};
+use messages::copies::{EqualPage, KeySearch, UNKNOWN_COPIES};
 use messages::destruction::{DeletionPlan, DestructionTarget};
 use messages::metadata::{Bucket, MetadataError};
 use messages::records::RecordState;
+use messages::takedown::{ListEntry, pages};
 use messages::{Destructions, MetadataService};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The search for equal objects ends when it has found so many.
+/// A search ends when it has found so many objects. No list has room for them.
+const MAX_FOUND: usize = 400_000;
+/// Most equal objects that are shown one by one.
 const MAX_EQUALS: usize = 1000;
 
 #[derive(clap::Args)]
@@ -95,25 +98,37 @@ pub(super) fn equals_of(
         };
         it.versions().iter().all(|id| versions.contains(id)) || records.iter().any(covers)
     };
-    cluster.ask(async |servers: &RemoteMetadata| {
-        let (mut all, mut from) = (Vec::new(), None);
-        while all.len() < MAX_EQUALS {
-            let page = match servers.find_equal(records.to_vec(), from).await {
-                Err(MetadataError::NoSuchCall) => break,
-                page => page.context("searching for equal objects")?,
-            };
-            all.extend(page.objects.into_iter().filter(|it| !is_known(it)));
-            let next @ Some(_) = page.next else {
-                return Ok(all);
-            };
-            from = next;
+    let entries = Vec::from_iter(records.iter().cloned().map(ListEntry::Record));
+    let found = cluster.ask(async |servers: &RemoteMetadata| {
+        match search(servers, &entries, |it| !is_known(it)).await {
+            Err(MetadataError::NoSuchCall) => Ok(None),
+            found => Ok(Some(found.context("searching for equal objects")?.objects)),
         }
-        eprintln!(
-            "strongroom: the search for equal objects is not complete; it has found {}",
-            all.len()
-        );
-        Ok(all)
-    })
+    })?;
+    if found.as_ref().is_none_or(|it| it.len() > MAX_EQUALS) {
+        eprintln!("strongroom: the list of equal objects is not complete");
+    }
+    Ok(found.into_iter().flatten().take(MAX_EQUALS).collect())
+}
+
+/// The objects with the bytes of these entries, as far as they are wanted. `next` is set if they are too many.
+pub(super) async fn search(
+    servers: &RemoteMetadata,
+    entries: &[ListEntry],
+    is_wanted: impl Fn(&DestructionTarget) -> bool,
+) -> Result<EqualPage, MetadataError> {
+    let mut all = EqualPage::default();
+    for page in pages(entries) {
+        all.next = servers.find_equal(page.to_vec(), all.next).await?.next;
+    }
+    while all.next.is_some() && all.objects.len() < MAX_FOUND {
+        let page = servers.find_equal(Vec::new(), all.next).await?;
+        all.objects
+            .extend(page.objects.into_iter().filter(&is_wanted));
+        all.sums.extend(page.sums);
+        (all.not_checked, all.next) = (all.not_checked + page.not_checked, page.next);
+    }
+    Ok(all)
 }
 
 /// A kind of place, the place, and a note.

@@ -1,5 +1,6 @@
 //! What `strongroom destroy begin` deletes first. It is found by name, and counted before anybody is asked.
 
+use super::list::{self, AskedList, ResolvedList};
 use super::versions::{ChosenVersions, parse_version};
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::buckets::all_buckets;
@@ -13,8 +14,10 @@ use messages::MetadataService;
 use messages::destruction::{DeletionPlan, DestructionTarget, MAX_TARGETS};
 use messages::metadata::Bucket;
 use messages::records::MAX_RECORD_VERSIONS;
+use messages::takedown::{LIST_LEVEL, ListEntry};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::str::FromStr;
 use types::server_names::shell_word as quoted;
 use types::{BucketId, BucketName, ObjectKey, VersionId};
@@ -43,11 +46,20 @@ pub(super) struct Selection {
     /// Erase only these object versions, as --dry-run and `dataset where` list them. May be repeated
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = parse_version)]
     object_version: Vec<VersionId>,
+    /// Erase the keys, members, SHA-256 or MD5 sums in this text or CSV file, up to 100 000
+    #[arg(long, value_name = "FILE")]
+    erase_list: Option<PathBuf>,
+    /// The bucket of the list's keys and sums. Otherwise keys are BUCKET/KEY, and sums are searched in all buckets
+    #[arg(long = "in", value_name = "BUCKET", requires = "erase_list")]
+    within: Option<BucketArg>,
+    /// Erase all that other sites ask to erase in this bucket. May be repeated
+    #[arg(long, value_name = "BUCKET")]
+    follow: Vec<BucketArg>,
 }
 
 /// `corpus`, or `corpus#17` if several buckets are called that.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct BucketArg {
+pub(super) struct BucketArg {
     name: BucketName,
     id: Option<BucketId>,
 }
@@ -55,8 +67,8 @@ struct BucketArg {
 /// `corpus/train/1.tar`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ObjectArg {
-    bucket: BucketArg,
-    key: ObjectKey,
+    pub(super) bucket: BucketArg,
+    pub(super) key: ObjectKey,
 }
 
 impl FromStr for BucketArg {
@@ -93,14 +105,9 @@ impl ObjectArg {
         buckets: &[Bucket],
         member: Option<String>,
     ) -> Result<DestructionTarget> {
-        let (bucket, name) = self.bucket.find(
-            buckets
-                .iter()
-                .map(|bucket| (bucket.id, bucket.name.clone())),
-        )?;
         Ok(DestructionTarget::Record {
-            bucket,
-            name,
+            bucket: self.bucket.id_among(buckets)?,
+            name: self.bucket.name.clone(),
             key: self.key.clone(),
             member,
             versions: Vec::new(),
@@ -109,6 +116,11 @@ impl ObjectArg {
 }
 
 impl BucketArg {
+    pub(super) fn id_among(&self, buckets: &[Bucket]) -> Result<BucketId> {
+        let namesakes = buckets.iter().filter(|it| it.name == self.name);
+        Ok(self.find(namesakes.map(|it| (it.id, it.name.clone())))?.0)
+    }
+
     /// The one that is meant, of all with their ids and names.
     fn find(
         &self,
@@ -135,15 +147,47 @@ impl BucketArg {
 }
 
 impl Selection {
-    fn is_empty(&self) -> bool {
-        let lists = [
-            self.dataset.is_empty(),
-            self.bucket.is_empty(),
-            self.erase.is_empty(),
-            self.erase_member.is_empty(),
-            self.object_version.is_empty(),
-        ];
-        self.object.is_empty() && self.label.is_none() && lists == [true; 5]
+    fn has_only_records(&self) -> bool {
+        self.object.is_empty()
+            && self.label.is_none()
+            && self.dataset.is_empty()
+            && self.bucket.is_empty()
+            && self.object_version.is_empty()
+    }
+
+    fn record_count(&self) -> usize {
+        self.erase.len() + self.erase_member.len() / 2
+    }
+
+    pub(super) fn is_list(&self) -> bool {
+        self.erase_list.is_some() || !self.follow.is_empty() || self.record_count() > MAX_TARGETS
+    }
+
+    pub(super) async fn list(&self, servers: &RemoteMetadata) -> Result<ResolvedList> {
+        ensure!(
+            self.has_only_records(),
+            "a list, or more than {MAX_TARGETS} records, cannot go with --object, --dataset, --bucket, --label or --object-version"
+        );
+        ensure!(
+            servers.feature_level().await? >= LIST_LEVEL,
+            "a list, or more than {MAX_TARGETS} records, needs feature level {LIST_LEVEL}; see `strongroom metadata raise`"
+        );
+        let buckets = all_buckets(servers).await?;
+        let mut asked = AskedList::default();
+        asked.entries.extend(
+            self.named_records(&buckets)?
+                .into_iter()
+                .map(ListEntry::Record),
+        );
+        if let Some(path) = &self.erase_list {
+            asked.read(path, self.within.as_ref(), &buckets)?;
+        }
+        for bucket in &self.follow {
+            asked
+                .entries
+                .extend(list::requested(servers, bucket.id_among(&buckets)?).await?);
+        }
+        ResolvedList::of(servers, asked).await
     }
 
     /// Finds everything that is named, in the order in which it is deleted.
@@ -151,7 +195,7 @@ impl Selection {
         &self,
         cluster: &Cluster,
     ) -> Result<(Vec<DestructionTarget>, ChosenVersions)> {
-        if self.is_empty() {
+        if self.has_only_records() && self.record_count() == 0 {
             return Ok(Default::default());
         }
         let buckets = cluster.ask(all_buckets)?;
@@ -214,11 +258,7 @@ impl Selection {
         Ok((found, chosen))
     }
 
-    fn records(
-        &self,
-        cluster: &Cluster,
-        buckets: &[Bucket],
-    ) -> Result<(Vec<DestructionTarget>, ChosenVersions)> {
+    fn named_records(&self, buckets: &[Bucket]) -> Result<Vec<DestructionTarget>> {
         let members = self.erase_member.chunks(2);
         let members = members.map(|pair| {
             pair[0]
@@ -226,15 +266,27 @@ impl Selection {
                 .record(buckets, pair.get(1).cloned())
         });
         let objects = self.erase.iter().map(|object| object.record(buckets, None));
+        objects.chain(members).collect()
+    }
+
+    fn records(
+        &self,
+        cluster: &Cluster,
+        buckets: &[Bucket],
+    ) -> Result<(Vec<DestructionTarget>, ChosenVersions)> {
         let (mut records, mut chosen) = (Vec::new(), ChosenVersions::default());
-        for record in objects.chain(members) {
-            let record = record?;
+        chosen.tolerates_absence = self.record_count() > 1;
+        for record in self.named_records(buckets)? {
             records.push(cluster.ask(async |servers: &RemoteMetadata| {
                 chosen
                     .choose(servers, buckets, record, &self.object_version)
                     .await
             })?);
         }
+        ensure!(
+            records.is_empty() || chosen.has_any(),
+            "there is no record with any of these keys"
+        );
         let all: Vec<_> = records
             .iter()
             .flat_map(DestructionTarget::versions)
@@ -286,7 +338,7 @@ pub(super) fn count(
     Ok(DeletionPlans(counted))
 }
 
-async fn count_one(
+pub(super) async fn count_one(
     servers: &RemoteMetadata,
     target: &DestructionTarget,
     after_ms: u64,

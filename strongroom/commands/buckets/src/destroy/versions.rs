@@ -7,6 +7,7 @@ use client::RemoteMetadata;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{Bucket, EXACT_ERASURE_LEVEL, FILLER_NAME};
 use messages::records::{ELSEWHERE, MAX_RECORD_VERSIONS, RecordState, RecordVersion};
+use messages::takedown::LIST_LEVEL;
 use messages::{Destructions, MetadataService};
 use std::collections::BTreeSet;
 use types::VersionId;
@@ -21,6 +22,8 @@ pub(super) struct ChosenVersions {
     copies: Vec<DestructionTarget>,
     rows: Vec<Vec<String>>,
     notes: BTreeSet<String>,
+    /// One absent key among several does not stop the others.
+    pub(super) tolerates_absence: bool,
 }
 
 pub(super) fn parse_version(text: &str) -> Result<VersionId> {
@@ -39,10 +42,10 @@ impl ChosenVersions {
         wanted: &[VersionId],
     ) -> Result<DestructionTarget> {
         let shown = record.to_string();
+        check_member(&record).context(shown.clone())?;
         let DestructionTarget::Record {
             bucket,
             key,
-            member,
             versions,
             ..
         } = &mut record
@@ -54,18 +57,26 @@ impl ChosenVersions {
             level >= EXACT_ERASURE_LEVEL,
             "an erasure needs feature level {EXACT_ERASURE_LEVEL}, and the cluster has {level}: below that it could take other contents of the key. See `strongroom metadata raise`"
         );
-        ensure!(
-            member.as_deref() != Some(FILLER_NAME),
-            "{FILLER_NAME} is what an erased member leaves"
-        );
-        ensure!(
-            member.is_none() || !has_rows(key.as_str()),
-            "{shown}: only a tar has members. To erase a row, upload the corrected file, and erase the old one with --erase and --object-version"
-        );
         let known = servers
             .record_versions(*bucket, key.clone(), wanted.to_vec())
             .await;
         let known = known.with_context(|| format!("listing the versions of {shown}"))?;
+        let is_elsewhere = known.iter().any(|it| it.version == ELSEWHERE);
+        if let Some(ids) = in_place_of_nothing(&known)
+            && self.tolerates_absence
+            && level >= LIST_LEVEL
+            && !is_elsewhere
+            && (wanted.is_empty() || wanted.contains(&ids[0]))
+        {
+            let why = if ids == [ELSEWHERE] {
+                "NOT FOUND"
+            } else {
+                "erased before"
+            };
+            self.notes.insert(format!("{why}: {shown}"));
+            *versions = ids;
+            return Ok(record);
+        }
         *versions =
             chosen(&known, wanted).with_context(|| format!("choosing the versions of {shown}"))?;
         for it in &known {
@@ -104,6 +115,10 @@ impl ChosenVersions {
         Ok(record)
     }
 
+    pub(super) fn has_any(&self) -> bool {
+        !self.rows.is_empty()
+    }
+
     /// The targets, and the copies outside of buckets that go as a whole.
     pub(super) fn with_copies(&self, targets: &[DestructionTarget]) -> Vec<DestructionTarget> {
         let stays =
@@ -129,6 +144,35 @@ impl ChosenVersions {
     }
 }
 
+pub(super) fn check_member(record: &DestructionTarget) -> Result<()> {
+    if let Some((key, Some(member))) = record.record() {
+        ensure!(
+            member != FILLER_NAME,
+            "{FILLER_NAME} is what an erased member leaves"
+        );
+        ensure!(
+            !has_rows(key.as_str()),
+            "only a tar has members. To erase a row, upload the corrected file, and erase the old one with --erase and --object-version"
+        );
+    }
+    Ok(())
+}
+
+/// What names a key that has nothing to erase: its notes, sorted, or [`ELSEWHERE`]. `None`: it has something.
+pub(super) fn in_place_of_nothing(known: &[RecordVersion]) -> Option<Vec<VersionId>> {
+    let own = known
+        .iter()
+        .filter(|it| it.version != ELSEWHERE && it.state != RecordState::Guessed);
+    let notes: BTreeSet<_> = own
+        .map(|it| matches!(it.state, RecordState::Erased { .. }).then_some(it.version))
+        .collect::<Option<_>>()?;
+    Some(if notes.is_empty() {
+        vec![ELSEWHERE]
+    } else {
+        Vec::from_iter(notes)
+    })
+}
+
 /// By its name, since operators do not read data.
 fn has_rows(key: &str) -> bool {
     let key = key.to_lowercase();
@@ -141,7 +185,7 @@ fn has_rows(key: &str) -> bool {
 }
 
 /// Sorted. A version that is gone counts if a chosen one is a whole copy of it, since its other copies have the same bytes.
-fn chosen(known: &[RecordVersion], wanted: &[VersionId]) -> Result<Vec<VersionId>> {
+pub(super) fn chosen(known: &[RecordVersion], wanted: &[VersionId]) -> Result<Vec<VersionId>> {
     let with = |is_it: fn(&RecordState) -> bool| -> BTreeSet<VersionId> {
         let is_wanted = |it: &&RecordVersion| wanted.is_empty() || wanted.contains(&it.version);
         known

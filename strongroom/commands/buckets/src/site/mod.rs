@@ -17,12 +17,19 @@ use host::duration::{exact_duration, parse_duration, readable_duration};
 use host::size::size;
 use host::stdout::write_line;
 use introduction::Introduction;
+use messages::destruction::DestructionTarget;
 use messages::metadata::Bucket;
-use messages::sites::{ExportApproval, ExportScope, LabelPair, RequestedErasure, Site};
+use messages::sites::{
+    ExportApproval, ExportScope, LabelPair, RequestedErasure, Site, SitesReport,
+};
 use messages::{MetadataService, Sites};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use types::{BucketId, BucketName, LabelCatalogue};
+
+/// A takedown list makes thousands.
+const MAX_SHOWN_REQUESTS: usize = 20;
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -361,8 +368,13 @@ fn list(cluster: &Cluster) -> Result<()> {
             begin_command(86_400_000, std::slice::from_ref(&it.target)),
         ]
     };
-    let erasures: Vec<_> = report.erasures.iter().map(request).collect();
-    let outstanding = report.outstanding.iter();
+    let most = if cluster.json {
+        usize::MAX
+    } else {
+        MAX_SHOWN_REQUESTS
+    };
+    let erasures: Vec<_> = report.erasures.iter().take(most).map(request).collect();
+    let outstanding = report.outstanding.iter().take(most);
     let outstanding = outstanding.map(|it| {
         [
             it.site.clone(),
@@ -391,10 +403,12 @@ fn list(cluster: &Cluster) -> Result<()> {
     if cluster.json {
         let [sites, approvals, erasures, outstanding] = parts;
         return write_json(
-            &json!({ "sites": sites, "approvals": approvals, "erasures": erasures, "outstanding": outstanding, "lags": report.lags }),
+            &json!({ "sites": sites, "approvals": approvals, "erasures": erasures, "more_erasures": report.more_erasures, "outstanding": outstanding, "lags": report.lags }),
         );
     }
     let mut tables: Vec<&str> = parts.iter().filter_map(Value::as_str).collect();
+    let totals = totals(&report);
+    tables.extend(totals.iter().map(String::as_str));
     if report.erasures.iter().any(|it| it.target.is_inexact()) {
         tables.push("A command with VERSION is from an earlier release, which names only the key. A corrected object may have that key by now. Ask the site which content it has erased, and find it with `strongroom dataset where`.");
     }
@@ -403,6 +417,36 @@ fn list(cluster: &Cluster) -> Result<()> {
     } else {
         tables.join("\n\n")
     })
+}
+
+/// For requests that are too many to take one by one.
+fn totals(report: &SitesReport) -> Vec<String> {
+    let option = |it: &RequestedErasure| match &it.target {
+        DestructionTarget::Record { bucket, name, .. } if !it.target.is_inexact() => {
+            Some(format!(" --follow {name}#{}", bucket.number()))
+        }
+        _ => None,
+    };
+    let options = String::from_iter(BTreeSet::from_iter(
+        report.erasures.iter().filter_map(option),
+    ));
+    let (waiting, outstanding) = (
+        report.erasures.len() + report.more_erasures,
+        report.outstanding.len(),
+    );
+    let follow = (waiting > 1 && !options.is_empty()).then(|| {
+        format!(
+            "{waiting} requests wait. To follow all: {}{options}",
+            begin_command(86_400_000, &[])
+        )
+    });
+    follow
+        .into_iter()
+        .chain(
+            (outstanding > MAX_SHOWN_REQUESTS)
+                .then(|| format!("{outstanding} requests are outstanding; --json lists all")),
+        )
+        .collect()
 }
 
 /// Objects for scripts, or the text of a table that has rows.

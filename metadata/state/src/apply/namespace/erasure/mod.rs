@@ -41,7 +41,9 @@ pub(in crate::apply) fn step(txn: &mut Txn<'_>, step: &EraseStep) -> ApplyResult
         EraseStep::Remove { object, version } => remove(txn, *object, *version)?,
         EraseStep::Judge { object, verdict } => {
             let (due, at, row) = due_row(txn, *object, verdict.version)?;
-            due.member.ok_or(TransferRefusal::NotDue)?;
+            if !due.takes(verdict) {
+                return Err(TransferRefusal::NotDue.into());
+            }
             let end = verdict.obstacle.map_or(QueueEnd::Clean, QueueEnd::Remains);
             queue::end(txn, at, row, end)?;
         }

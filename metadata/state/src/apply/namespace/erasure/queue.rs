@@ -41,7 +41,7 @@ pub(in crate::apply) fn advance(
         let row = QueuedRow {
             at: due.at,
             key: Some(key.clone()),
-            is_named: true,
+            is_named: !due.is_listed,
             ..QueuedRow::default()
         };
         for version in versions {
