@@ -146,7 +146,7 @@ pub(super) fn call(world: &World, role: Role, server: NodeId, path: &str) -> (u1
     call_with(world, role, server, path, nothing)
 }
 
-fn call_with(
+pub(super) fn call_with(
     world: &World,
     role: Role,
     server: NodeId,

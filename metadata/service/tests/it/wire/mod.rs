@@ -6,6 +6,7 @@
 
 mod approvals;
 mod audit;
+mod audit_table;
 mod certificates;
 mod cleared;
 mod cluster_settings;
