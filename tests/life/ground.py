@@ -23,6 +23,16 @@ def enter(folder: Path) -> None:
 
 def deploy(program: Path, template: Path) -> None:
     sites = [Site(name, program, print) for name in "ab"]
+    set_up(sites)
+    for site, other in (sites, sites[::-1]):
+        _must(site.both(introduction(other.name)))
+    for site in sites:
+        site.service("stop", *(it for it in site.servers if "metadata" not in it))
+        site.service("stop", *site.servers)
+    shell("cp", "-a", "--sparse=always", ".", template)
+
+
+def set_up(sites: list[Site]) -> None:
     for site in sites:
         site.mount_volumes()
         site.describe()
@@ -32,12 +42,6 @@ def deploy(program: Path, template: Path) -> None:
         _must(Answer(process.returncode, out, errors))
     for site in sites:
         _furnish(site)
-    for site, other in (sites, sites[::-1]):
-        _must(site.both(introduction(other.name)))
-    for site in sites:
-        site.service("stop", *(it for it in site.servers if "metadata" not in it))
-        site.service("stop", *site.servers)
-    shell("cp", "-a", "--sparse=always", ".", template)
 
 
 def introduction(other: str) -> str:

@@ -23,6 +23,7 @@ class Life:
         self.template, self.kinds = template, kinds
         self.sites = {name: Site(name, program, self.record) for name in "ab"}
         self.halls: dict[str, Hall] = {}
+        self.third: Site | None = None
         self.moment = 0
         self.last_command: tuple[int, Bucket, str] | None = None
         self.transcript: list[str] = []

@@ -125,7 +125,7 @@ class Site:
         return f"https://{self.address('node1')}:9443"
 
     def address(self, machine: str) -> str:
-        return f"127.{self.subnets[machine]}.{'ab'.index(self.name) + 1}.{machine[-1]}"
+        return f"127.{self.subnets[machine]}.{'abc'.index(self.name) + 1}.{machine[-1]}"
 
     def mount_volumes(self) -> None:
         for volume in (*self.disks, *(f"{machine}/metadata" for machine in MACHINES)):

@@ -7,6 +7,7 @@ from ..life import Life
 from . import (  # noqa: F401 - importing a file declares its steps
     access,
     backups,
+    chains,
     clocks,
     datasets,
     destruction,
@@ -65,6 +66,7 @@ KINDS = {
     "recoding": Kind(2),
     "drains": Kind(1),
     "directories": Kind(0, ("access", "labels", "backups"), every=7),
+    "chains": Kind(0, ("transfers", "replication", "datasets", "erasure"), every=11),
     "mounts": Kind(0, ("datasets", "access", "labels", "shards", "erasure"), every=12),
     "clocks": Kind(0, ("locks", "versions", "backups", "servers"), every=13),
     "layouts": Kind(0, ("servers", "restarts"), every=17),
@@ -74,6 +76,7 @@ ENDING = (
     faults.mend,
     destruction.end_waiting_time,
     destruction.finish_destruction,
+    chains.settle_requests,
     upkeep.await_recoding,
     upkeep.finish_drain,
     mounting.unmount,

@@ -5,7 +5,6 @@ import shlex
 import time
 from collections import Counter
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from .. import contents
@@ -15,7 +14,7 @@ from ..model import KEYS, Bucket, Destruction
 from ..site import PATIENCE, until
 from .access import ending_sessions
 from .mirrors import other, requests
-from .receipts import check_receipt, note_what_is_left
+from .receipts import check_receipt, note_what_is_left, verified_receipt
 from .table import Refused, accepted, each, step
 
 BEGIN = "destroy begin --reason order --after 1h"
@@ -239,10 +238,7 @@ def finish_destruction(life: Life, name: str) -> None:
         hall.erasures.append(destruction)
     for backup in hall.backups.values():
         backup.state = "void" if backup.state == "doubtful" else backup.state
-    receipt = life.must(name, site.run(f"destroy receipt {destruction.number}"), "a receipt")
-    Path("receipt.txt").write_text(receipt.out)
-    verified = site.run(f"destroy verify receipt.txt --ca {site.ca} --json")
-    check_receipt(life, name, destruction, life.must(name, verified, "`destroy verify`").json())
+    check_receipt(life, name, destruction, verified_receipt(life, name, destruction.number))
 
 
 def stage_of(life: Life, name: str) -> tuple[str, dict[str, Any]]:

@@ -1,6 +1,7 @@
 """Holds the receipt of a destruction against what the site's names yield."""
 
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from .. import contents
@@ -14,9 +15,26 @@ RULE = "destroyed means unreadable"
 OBSTACLES = {"linked", "locked", "client_key", "no_tar", "not_approved"}
 
 
+def verified_receipt(life: Life, name: str, number: int) -> Any:
+    site = life.sites[name]
+    receipt = life.must(name, site.run(f"destroy receipt {number}"), "a receipt")
+    Path("receipt.txt").write_text(receipt.out)
+    verified = site.run(f"destroy verify receipt.txt --ca {site.ca} --json")
+    return life.must(name, verified, "`destroy verify`").json()
+
+
+def finding_of(destruction: Destruction, receipt: dict[str, Any]) -> Any:
+    (finding,) = (
+        it
+        for it in receipt["findings"]
+        if "list" not in receipt or it["target"]["Record"]["key"] == destruction.key
+    )
+    return finding
+
+
 def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict[str, Any]) -> None:
     """No name yields what was destroyed. Only an erasure takes the copies, too."""
-    member, (finding,) = destruction.member, receipt["findings"]
+    member, finding = destruction.member, finding_of(destruction, receipt)
     obstacles = {it["obstacle"] for it in finding.get("remaining", ())}
     # Equal objects excuse nothing that was approved.
     if finding["outcome"] == "outstanding" and obstacles != {"not_approved"}:
