@@ -22,6 +22,7 @@ mod disk;
 mod disk_copy;
 mod document;
 mod epochs;
+mod hall;
 mod import;
 mod links;
 mod micro;
@@ -32,6 +33,7 @@ mod repair;
 mod s3;
 mod sample;
 mod servers;
+mod takedown;
 mod training;
 mod transfer;
 
@@ -71,6 +73,8 @@ pub enum Bench {
     Mount(mount::Options),
     /// Carry a version and a difference of 1 % between two clusters, and measure the lag of a mirror
     Transfer(transfer::Options),
+    /// Erase long lists of records from a data set version
+    Takedown(takedown::Options),
     /// Lose a server of a cluster of processes, and measure healing and the reads beside it
     Repair(repair::Options),
     /// Simulate 1 000 disks around the real metadata service: rebuilds, growth, an idle hour, five years of failures
@@ -125,6 +129,7 @@ pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
         Bench::Metadata { options } => program("metadata", &options),
         Bench::Objects(options) => objects::run(&Workspace::read()?, &options),
         Bench::Transfer(options) => transfer::run(&Workspace::read()?, &options),
+        Bench::Takedown(options) => takedown::run(&Workspace::read()?, &options),
         Bench::Import(options) => import::run(&Workspace::read()?, &options),
         Bench::Mount(options) => mount::run(&Workspace::read()?, &options),
         Bench::Repair(options) => repair::run(&options),

@@ -2,17 +2,15 @@
 //! same objects. Then a difference of 1 % on media, and the lag of a mirror under steady small writes.
 
 use crate::delivery::{Delivery, SMALL_BYTES};
+use crate::hall::Hall;
 use crate::programs::Given;
-use crate::servers::Server;
 use crate::servers::guarded::Guarded;
 use anyhow::{Context, Result, ensure};
 use bench_report::Report;
-use serde_json::Value;
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use strongroom_tests::{Cable, Joined, Layout};
+use strongroom_tests::Cable;
 use xtask_tools::run;
 use xtask_tools::workspace::Workspace;
 
@@ -36,14 +34,6 @@ pub struct Options {
     only_rates: bool,
     #[command(flatten)]
     programs: Given,
-}
-
-struct Hall {
-    name: &'static str,
-    program: PathBuf,
-    cluster: Joined,
-    gateway: Server,
-    second_operator: String,
 }
 
 /// A transfer on media.
@@ -210,86 +200,4 @@ fn follow(
         report.value(&case, "s", longest as f64);
         Ok(())
     })
-}
-
-impl Hall {
-    fn start(name: &'static str, program: &Path) -> Result<Self> {
-        let layout = Layout {
-            storage: 3,
-            gateway_keys: vec!["s3_tls = \"127.0.0.1:0\"".into()],
-            ..Layout::default()
-        };
-        let cluster = Joined::start_laid_out(program.to_owned(), &format!("bench-{name}"), layout)?;
-        Ok(Self {
-            name,
-            program: program.to_owned(),
-            gateway: Server::gateway(&cluster, cluster.credentials()?)?,
-            second_operator: cluster.operator_made_in(&cluster.folder("metadata-0"))?,
-            cluster,
-        })
-    }
-
-    fn add_site(&self, other: &Self) -> Result<()> {
-        let file = self.cluster.folder("site.json");
-        fs::write(&file, other.cluster.command(&["site", "show"])?.stdout)?;
-        self.both(&[
-            "site",
-            "add",
-            other.name,
-            &file.to_string_lossy(),
-            "--label",
-            "0=0",
-        ])
-    }
-
-    fn https(&self) -> Result<&str> {
-        let endpoint = self.gateway.endpoint("https");
-        endpoint.context("the gateway has no https")
-    }
-
-    /// Approves the replication of a bucket, and returns the command that carries it to `endpoint`.
-    fn carrier(&self, bucket: &str, to: &Self, endpoint: &str) -> Result<Command> {
-        self.both(&["site", "approve", to.name, bucket, "--replicate"])?;
-        let (credentials, far) = (self.cluster.folder("credentials"), &to.gateway);
-        let profile = format!(
-            "[far]\naws_access_key_id = {}\naws_secret_access_key = {}\n",
-            far.access_key, far.secret_key
-        );
-        fs::write(&credentials, profile)?;
-        let mut carrier = self.dataset(&["replicate", &format!("s3://{bucket}"), "--to", to.name]);
-        carrier
-            .args(["--target-profile", "far", "--target-endpoint", endpoint])
-            .arg("--target-ca")
-            .args(&far.ca);
-        self.gateway
-            .give_key(&mut carrier)?
-            .env("AWS_SHARED_CREDENTIALS_FILE", credentials);
-        Ok(carrier)
-    }
-
-    /// Both operators run a command.
-    fn both(&self, arguments: &[&str]) -> Result<()> {
-        self.cluster.command(arguments)?;
-        self.cluster
-            .offline(&[arguments, &["--cluster", &self.second_operator]].concat())
-            .map(drop)
-    }
-
-    fn dataset(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(&self.program);
-        command.arg("dataset").args(arguments);
-        command
-    }
-
-    /// Runs a steward's command, and returns its answer.
-    fn run(&self, command: &mut Command) -> Result<Value> {
-        let output = self.gateway.give_key(command)?.arg("--json").output()?;
-        ensure!(
-            output.status.success(),
-            "at {}: {}",
-            self.name,
-            String::from_utf8_lossy(&output.stderr)
-        );
-        Ok(serde_json::from_slice(&output.stdout)?)
-    }
 }
