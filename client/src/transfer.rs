@@ -41,6 +41,7 @@ calls! {
     fn promote_mirror(bucket: BucketId) -> bool;
     fn demote_bucket(bucket: BucketId) -> ();
     fn waiting_shards(bucket: BucketId) -> WaitingShards;
+    fn erasure_count(bucket: BucketId) -> Option<u64>;
     fn next_rewrite(bucket: BucketId, key: ObjectKey, last: Option<ShardVerdict>) -> Option<PendingRewrite>;
     fn key_histories(bucket: BucketId, arrivals: Vec<Arrival>) -> Vec<KeyHistory>;
     fn exchange_letters(bucket: BucketId, letters: Vec<String>) -> Vec<String>;

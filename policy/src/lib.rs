@@ -50,6 +50,7 @@ use document::Node;
 use lookup::{Keys, Lookup};
 use pattern_lists::Compared;
 use resource::ResourceNames;
+use sha2::{Digest, Sha256};
 use statement::{Asked, Shared, Statement};
 
 /// The longest document, in bytes.
@@ -80,6 +81,7 @@ pub enum PolicyKind<'b> {
 pub struct Policy {
     statements: Vec<Statement>,
     shared: Shared,
+    digest: [u8; 32],
 }
 
 impl Policy {
@@ -108,7 +110,21 @@ impl Policy {
             ..Shared::default()
         };
         let statements = statement::parse_all(Node::parse(text)?, kind, &mut shared)?;
-        Ok(Self { statements, shared })
+        Ok(Self {
+            statements,
+            shared,
+            digest: Sha256::digest(text).into(),
+        })
+    }
+
+    /// Of its document.
+    pub fn digest(&self) -> [u8; 32] {
+        self.digest
+    }
+
+    /// All that its conditions and variables ask a [`Context`] for.
+    pub fn condition_keys(&self) -> impl Iterator<Item = &str> {
+        self.shared.keys.names.iter().map(|name| &**name)
     }
 
     /// Whether it allows anything to everybody, as AWS defines "public" for `GetBucketPolicyStatus` and Block Public

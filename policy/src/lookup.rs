@@ -9,7 +9,7 @@ use std::cell::OnceCell;
 /// The keys that a policy uses in conditions and variables, in lower case.
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
-    names: Vec<Box<str>>,
+    pub(crate) names: Vec<Box<str>>,
     /// Those that the statement being read has used so far.
     used: Vec<Key>,
     refuses_unknown: bool,

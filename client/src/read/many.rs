@@ -32,6 +32,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
 use types::block::FRAMED_BLOCK_BYTES;
+use types::encryption::ObjectEncryption;
 use types::id::{ChunkId, DiskId};
 use types::size::ByteCount;
 use types::{ObjectKey, VersionId};
@@ -63,6 +64,7 @@ pub struct LocatedRange {
     pub etag: String,
     /// Those that it had before members were erased from it.
     pub former_etags: Vec<String>,
+    pub named_key: Option<String>,
     /// The length of the whole object.
     pub object_length: ByteCount,
     /// The range, as far as the object has it.
@@ -128,12 +130,17 @@ impl Client {
         let mut found = found?;
         let (context, bucket) = (Arc::clone(&self.context), wanted.bucket.bucket.id);
         let (key, range) = (&wanted.key, wanted.range);
+        let named_key = match &found.attributes.encryption {
+            Some(ObjectEncryption::Named(used)) => Some(used.key.clone()),
+            _ => None,
+        };
         let opened = ExtentWindow::open(context, bucket, key, range, None, &mut found, sent);
         let (range, extents) = opened.await?;
         Ok(LocatedRange {
             version: found.version,
             former_etags: found.attributes.former_etags().to_vec(),
             etag: found.attributes.etag,
+            named_key,
             object_length: found.length,
             range,
             extents,

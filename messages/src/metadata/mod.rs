@@ -373,6 +373,10 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: BucketCommand("makes the bucket a mirror"), scope: read(bucket))]
         fn demote_bucket(bucket: BucketId) -> ();
 
+        /// Rises whenever a record is erased from a bucket's data set versions. `None` below feature level 10. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: read(bucket))]
+        fn erasure_count(bucket: BucketId) -> Option<u64>;
+
         /// The shards of a bucket that a destruction waits for.
         #[call(Idempotent, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
         fn waiting_shards(bucket: BucketId) -> WaitingShards;

@@ -216,6 +216,7 @@ fn transfer_calls(line: &Line) {
     send(line.add_to_list(ListSummary::default(), entries));
     send(line.destroy_list("order 7".into(), 0, list));
     send(line.requested_erasures(BUCKET, None));
+    send(line.erasure_count(BUCKET));
     send(line.waiting_shards(BUCKET));
     send(line.record_versions(BUCKET, key(), vec![clean]));
 }

@@ -223,6 +223,8 @@ pub const TEMPORARY_FALLBACK: u32 = 10;
 pub const LASTING_JOBS: u32 = 10;
 /// Receipts name equal objects, and sites are asked for keys that are gone here.
 pub const WIDE_ERASURES: u32 = 10;
+/// Buckets count their erasures.
+pub const ERASURE_COUNTS: u32 = 10;
 /// A destruction may have a list of records.
 pub const TAKEDOWN_LISTS: u32 = 10;
 

@@ -87,6 +87,7 @@ struct ReadGroup {
 
 /// An entry that is streamed.
 struct LargeEntry {
+    stamp: Option<String>,
     name: String,
     length: u64,
     source: LargeSource,
@@ -277,6 +278,7 @@ fn next_group(entries: &mut VecDeque<Entry>) -> Option<Group> {
         return None;
     };
     Some(Group::Large(LargeEntry {
+        stamp: entry.stamp,
         name: entry.name,
         length: located.length(),
         source: LargeSource::Located(Box::new(located)),
@@ -343,7 +345,11 @@ async fn read_entries(
                     tracing::error!("an object's bytes are fewer or more than its length");
                     return Err(S3ErrorCode::InternalError.into());
                 }
-                tar.begin(&entry.name, length, &[]);
+                tar.begin(
+                    &entry.name,
+                    length,
+                    stamp_record(entry.stamp.as_deref()).as_slice(),
+                );
                 for piece in pieces {
                     tar.write(piece);
                 }
@@ -354,12 +360,20 @@ async fn read_entries(
     Ok(tar.finish())
 }
 
+fn stamp_record(stamp: Option<&str>) -> Option<(&str, &str)> {
+    Some(("STRONGROOM.stamp", stamp?))
+}
+
 impl LargeEntry {
     async fn next_piece(&mut self, ranges: &RangeReader) -> S3Result<Option<Bytes>> {
         let mut tar = TarWriter::for_entries([0]);
         match std::mem::replace(&mut self.source, LargeSource::Ended) {
             LargeSource::Located(located) => {
-                tar.begin(&self.name, self.length, &[]);
+                tar.begin(
+                    &self.name,
+                    self.length,
+                    stamp_record(self.stamp.as_deref()).as_slice(),
+                );
                 let body = ranges.stream(*located);
                 self.source = LargeSource::Open(body, self.length);
             }

@@ -7,7 +7,7 @@ use super::lines::{Item, Wanted};
 use crate::auth::action::{GET_OBJECT, GET_OBJECT_VERSION, versioned};
 use crate::s3::call::{Call, Resources};
 use crate::s3::gate::{
-    Access, Gate, Object, Permit, PermittedRange, RangeReader, SeenBucket, Sight,
+    Access, Gate, Object, Permit, PermittedRange, RangeReader, SeenBucket, Sight, Stamp,
 };
 use crate::s3::members::{MemberError, MemberPlace, table_key, unless_refused};
 use crate::s3::protocol::error::{ToS3, custom_error, is_bucket_changed, range_not_satisfiable};
@@ -24,6 +24,7 @@ use types::{BucketName, ObjectKey};
 
 /// How often a member is looked up if its shard is replaced meanwhile.
 const MAX_ATTEMPTS: usize = 4;
+const STAMPS_HEADER: &str = "x-strongroom-stamps";
 
 /// What becomes of a batch with a missing item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +39,10 @@ pub(super) enum MissingItems {
 pub(super) struct Entry {
     pub(super) name: String,
     pub(super) content: Content,
+    pub(super) stamp: Option<String>,
 }
+
+type Found = S3Result<(LocatedRange, Option<Stamp>)>;
 
 /// What an entry holds.
 pub(super) enum Content {
@@ -55,6 +59,7 @@ pub(super) struct Planner {
     /// The bucket of items that name none.
     bucket: BucketName,
     missing: MissingItems,
+    wants_stamps: bool,
     /// The buckets that were looked for.
     buckets: tokio::sync::Mutex<HashMap<BucketName, Sight>>,
 }
@@ -75,6 +80,7 @@ struct Target<'i> {
     bucket: Arc<SeenBucket>,
     /// Where the item is, if it is a member and its place is known.
     place: Option<MemberPlace>,
+    stamp: Option<Stamp>,
 }
 
 impl Planner {
@@ -85,6 +91,7 @@ impl Planner {
             resources: Arc::clone(&call.resources),
             bucket: call.request.bucket()?,
             missing,
+            wants_stamps: call.request.header(STAMPS_HEADER)?.is_some(),
             buckets: tokio::sync::Mutex::default(),
         })
     }
@@ -97,8 +104,7 @@ impl Planner {
         let mut found = self
             .find(items.iter().collect(), BucketSource::Memory)
             .await;
-        let is_outdated =
-            |found: &S3Result<LocatedRange>| found.as_ref().is_err_and(is_bucket_changed);
+        let is_outdated = |found: &Found| found.as_ref().is_err_and(is_bucket_changed);
         let outdated = items.iter().zip(&found).filter(|(_, it)| is_outdated(it));
         let outdated: Vec<_> = outdated.map(|(item, _)| item).collect();
         if !outdated.is_empty() {
@@ -115,7 +121,7 @@ impl Planner {
     }
 
     /// Decides items and looks them up. The answers are in the same order.
-    async fn find(&self, items: Vec<&Item>, source: BucketSource) -> Vec<S3Result<LocatedRange>> {
+    async fn find(&self, items: Vec<&Item>, source: BucketSource) -> Vec<Found> {
         let targets = items.into_iter().map(|item| self.target(item, source));
         let targets = join_all(targets.collect::<Vec<_>>()).await;
         let ranges = targets.iter().flatten().filter_map(|target| {
@@ -144,7 +150,7 @@ impl Planner {
                         let error = target.permit.confirmed_error(error).await;
                         Err(target.permit.record_failure(error).await)
                     }
-                    found => found,
+                    Ok(located) => Ok((located, target.stamp)),
                 }
             }
         });
@@ -184,11 +190,16 @@ impl Planner {
             Wanted::Member(member) => self.resources.shards.known(&permit, member),
             Wanted::Range(_) => None,
         };
+        let stamp = match self.wants_stamps && item.version.is_none() {
+            true => permit.stamp().await,
+            false => None,
+        };
         Ok(Target {
             item,
             permit,
             bucket,
             place,
+            stamp,
         })
     }
 
@@ -287,11 +298,15 @@ impl Planner {
         Err(S3ErrorCode::SlowDown.into())
     }
 
-    fn entry(&self, item: &Item, found: Result<LocatedRange, S3Error>) -> S3Result<Entry> {
+    fn entry(&self, item: &Item, found: Found) -> S3Result<Entry> {
+        let stamp = found
+            .as_ref()
+            .ok()
+            .and_then(|(it, stamp)| stamp.map(|stamp| stamp.with_key(it.named_key.as_deref())));
         let result = if found.is_ok() { "found" } else { "missing" };
         metrics::counter!("strongroom_gateway_batch_items_total", "result" => result).increment(1);
         let content = match found {
-            Ok(located) => Content::Data(located),
+            Ok((located, _)) => Content::Data(located),
             Err(error) => {
                 let status = error
                     .status_code()
@@ -308,6 +323,7 @@ impl Planner {
         Ok(Entry {
             name: item.name().to_owned(),
             content,
+            stamp,
         })
     }
 }

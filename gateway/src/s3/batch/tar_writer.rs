@@ -5,7 +5,7 @@
 //! two blocks of zeros                                                                   at the end
 //! ```
 //!
-//! There is a pax header only where ustar has no room: a name that is long or not ASCII, a size above 8 GiB, or the mark
+//! There is a pax header only where ustar has no room: a name that is long or not ASCII, a size above 8 GiB, a stamp, or the mark
 //! of a missing item. Short data is copied into one buffer, so that thousands of small entries need few writes.
 
 use bytes::Bytes;

@@ -3,6 +3,7 @@
 use super::access::Scope;
 use super::recall::Recall;
 use super::settings::AccessCaches;
+use super::stamp::ErasureCounts;
 use crate::auth::action::{Action, ActionKind};
 use crate::auth::authenticator::Authenticator;
 use crate::auth::caller::Requester;
@@ -38,6 +39,7 @@ pub(crate) struct Gatehouse {
     pub(super) authenticator: Authenticator,
     pub(super) refusals: RefusalLog,
     pub(super) caches: AccessCaches,
+    pub(super) erasures: ErasureCounts,
     pub(super) sharing: SharingConfig,
     /// [`GatewayConfig::region`](crate::GatewayConfig::region).
     pub(super) region: Option<String>,
@@ -73,6 +75,7 @@ impl Gatehouse {
             authenticator,
             refusals,
             caches: AccessCaches::default(),
+            erasures: ErasureCounts::default(),
             sharing,
             region,
         }

@@ -5,12 +5,13 @@
 //! anybody else --> tags or upload, if a policy asks --> rules --> the object's list --> rules
 //! ```
 //!
-//! An owner's request to a bucket without a policy costs no call.
+//! An owner's request to a bucket without a policy costs no call. Whatever decides a read must be part of its [`Stamp`].
 
 use super::access::{Change, Need, OpenUpload, Scope};
 use super::asker::Asker;
 use super::conditions::{CHANGE_KEYS, Conditions, EXISTING_TAGS};
 use super::settings::AccessSettings;
+use super::stamp::Stamp;
 use crate::auth::acl::{AclRule, granted};
 use crate::auth::action::Action;
 use crate::auth::decision::{
@@ -25,6 +26,7 @@ use messages::metadata::{
 use policy::{Decision, Policy};
 use s3s::S3Result;
 use std::sync::Arc;
+use tokio::sync::OnceCell;
 use types::TenantId;
 use types::acl::AclPermission;
 use types::profile::DiskClass;
@@ -33,7 +35,8 @@ use types::profile::DiskClass;
 pub(crate) struct SeenBucket {
     pub(super) bucket: Bucket,
     /// `None`: no decision about this caller depends on them.
-    settings: Option<AccessSettings>,
+    pub(super) settings: Option<AccessSettings>,
+    pub(super) stamp: OnceCell<Option<Stamp>>,
     /// `None`: it was looked up for this request.
     pub(super) recalled: Option<Arc<RecalledBuckets>>,
 }
@@ -86,6 +89,7 @@ impl SeenBucket {
             bucket,
             settings: None,
             recalled: None,
+            stamp: OnceCell::new(),
         }
     }
 }
@@ -105,6 +109,7 @@ impl Asker {
             bucket,
             settings,
             recalled: None,
+            stamp: OnceCell::new(),
         })
     }
 
@@ -338,7 +343,7 @@ impl Asker {
     }
 
     /// The policies of the caller and of its session.
-    fn own_policies(&self) -> impl Iterator<Item = &Policy> {
+    pub(super) fn own_policies(&self) -> impl Iterator<Item = &Policy> {
         let requester = self.requester();
         requester
             .policies()

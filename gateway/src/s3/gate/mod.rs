@@ -23,6 +23,7 @@ mod range_reader;
 mod recall;
 pub(crate) mod setting_cache;
 mod settings;
+mod stamp;
 mod transfer_permit;
 mod upload_permit;
 
@@ -32,6 +33,7 @@ pub(crate) use asker::{Gatehouse, origin_of};
 pub(crate) use decision::SeenBucket;
 pub(crate) use permit::Permit;
 pub(crate) use range_reader::{PermittedRange, RangeReader};
+pub(crate) use stamp::Stamp;
 
 use crate::auth::action::{Action, ActionKind, DELETE_BUCKET, LIST_BUCKET};
 use crate::auth::caller::{Requester, account_id};

@@ -5,10 +5,11 @@ use super::copy_keys::CopyKeys;
 use crate::walker::{Page, Walker, Walks};
 use messages::metadata::MetadataError;
 use metadata_state::command::{EraseStep, TransferCommand};
+use metadata_state::feature_level;
 use metadata_state::queries::erasure::keys_after;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{HashedObject, HeadRow};
+use metadata_state::tables::{BUCKETS, HashedObject, HeadRow};
 use std::collections::BTreeSet;
 use std::task::Poll;
 use tokio::time::Instant;
@@ -90,6 +91,22 @@ impl Destructions {
             }
         }
         Ok(true)
+    }
+
+    pub(crate) async fn erasure_count(
+        &self,
+        bucket: BucketId,
+    ) -> Result<Option<u64>, MetadataError> {
+        let read = move |store: &Store| {
+            let counts = feature_level::of_namespace(store)? >= feature_level::ERASURE_COUNTS;
+            Ok(BUCKETS
+                .get(store, &bucket)?
+                .map(|row| counts.then_some(row.erasures)))
+        };
+        self.core
+            .read_few(read)
+            .await?
+            .ok_or(MetadataError::NoSuchBucket)
     }
 
     pub(super) async fn propose_erasure(&self, step: EraseStep) -> Result<(), MetadataError> {

@@ -892,6 +892,7 @@ fn rows_are_readable_for_ever() {
         named: 0,
         earlier_labels: Vec::new(),
         is_mirror: false,
+        erasures: 0,
     };
     g.check_row("bucket", &BUCKETS, &bucket_id, &row);
     let row = BucketRow {

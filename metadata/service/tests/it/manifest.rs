@@ -222,6 +222,7 @@ fn bucket(id: BucketId) -> BucketRow {
         named: 0,
         earlier_labels: Vec::new(),
         is_mirror: false,
+        erasures: 0,
     }
 }
 

@@ -354,6 +354,7 @@ fn make_bucket(txn: &mut Txn<'_>, wall: WallTime, make: &MakeBucket) -> ApplyRes
         named: 0,
         earlier_labels: Vec::new(),
         is_mirror: false,
+        erasures: 0,
     };
     BUCKET_IDS.delete(txn, &make.bucket);
     BUCKETS.put(txn, &make.bucket, &row);

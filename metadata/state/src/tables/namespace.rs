@@ -137,6 +137,9 @@ pub struct BucketRow {
     /// Whether it has a row in table `mirrors`. Lookups would otherwise read that table each time.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub is_mirror: bool,
+    /// How many object versions a note or a rewritten shard has replaced, from level 10 on.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub erasures: u64,
 }
 
 /// The state of a bucket's id while no bucket has it.

@@ -212,6 +212,7 @@ pub(super) fn rows(golden: &mut Samples) {
         named: 72,
         earlier_labels: Vec::new(),
         is_mirror: false,
+        erasures: 0,
     };
     golden.check_row("bucket with datasets", &BUCKETS, &BUCKET, &row);
     let version = VersionRow {

@@ -132,6 +132,7 @@ pub(super) fn rows(golden: &mut Samples) {
         named: 0,
         earlier_labels: Vec::new(),
         is_mirror: false,
+        erasures: 0,
     };
     golden.check_row("bucket with lock", &BUCKETS, &BUCKET, &row);
     let head = HeadRow {

@@ -80,6 +80,7 @@ pub(super) fn rows(golden: &mut Samples) {
         named: 0,
         earlier_labels: Vec::new(),
         is_mirror: false,
+        erasures: 0,
     };
     golden.check_row("bucket of two keys", &BUCKETS, &BUCKET, &row);
 }

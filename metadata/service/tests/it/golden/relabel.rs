@@ -35,6 +35,7 @@ pub(super) fn rows(g: &mut Samples) {
     let label = super::label();
     let row = BucketRow {
         is_mirror: false,
+        erasures: 0,
         bucket: super::bucket(),
         kek_version: 2,
         live_keks: vec![2],

@@ -184,6 +184,7 @@ pub(super) fn rows(golden: &mut Samples) {
         named: 0,
         earlier_labels: Vec::new(),
         is_mirror: false,
+        erasures: 0,
     };
     golden.check_row("bucket with versions", &BUCKETS, &BUCKET, &row);
     let kind = BucketSetting::Policy;

@@ -246,6 +246,7 @@ async fn all_about(
         told(remote.pending_rewrite(bucket, key.clone(), None).await),
         told(remote.next_rewrite(bucket, key.clone(), None).await),
         told(remote.waiting_shards(bucket).await),
+        told(remote.erasure_count(bucket).await),
         told(remote.key_histories(bucket, Vec::new()).await),
         told(remote.exchange_letters(bucket, Vec::new()).await),
         told(remote.leave_out(bucket, 1, Vec::new()).await),

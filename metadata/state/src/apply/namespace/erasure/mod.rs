@@ -67,6 +67,13 @@ pub(in crate::apply) fn replace(txn: &mut Txn<'_>, command: &ReplaceVersion) -> 
     let object = HashedObject::new(command.bucket, &command.key);
     let (due, at, row) = due_row(txn, object, command.old)?;
     let born = replace::version(txn, command, due.member.is_some())?;
+    if feature_level::of_namespace(txn)? >= feature_level::ERASURE_COUNTS {
+        let mut bucket = BUCKETS
+            .get(txn, &command.bucket)?
+            .ok_or(StoreError::Damaged)?;
+        bucket.erasures += 1;
+        BUCKETS.put(txn, &command.bucket, &bucket);
+    }
     if !command.keeps_bytes {
         transfers::exports::outdate(txn, command.bucket, &command.key, command.new)?;
     }
