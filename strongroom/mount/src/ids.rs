@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-/// Files are fetched and cached in blocks of this length. The kernel reads up to 128 KiB around a page fault.
-pub(crate) const BLOCK_BYTES: u64 = 256 << 10;
+/// Files are fetched and cached in blocks of this length. The cluster reads no less.
+pub(crate) const BLOCK_BYTES: u64 = 64 << 10;
 
 /// The number of a file or a folder. It keeps its meaning as long as the mount lasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

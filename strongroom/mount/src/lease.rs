@@ -16,6 +16,9 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment(u64);
 
+/// A gateway's digest of all that decides access. An answer renews the leases of all files with its stamp.
+pub(crate) type Stamp = u128;
+
 #[derive(Clone, Copy)]
 pub(crate) struct LeaseTerms {
     pub(crate) length: Duration,

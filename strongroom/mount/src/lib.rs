@@ -11,7 +11,7 @@
 //! Imports run downwards in this list. What always holds:
 //!
 //! - The kernel gets bytes of a file only while the file has a lease, and loses them when the lease ends. Only a
-//!   gateway's answer about that file gives a lease.
+//!   gateway's answer about that file gives a lease, and only one about it or with the same stamp renews that.
 //! - Every byte belongs to the version with the pinned identity, and to the object with the listed ETag.
 //! - The kernel gets all the bytes that it asks for, or an error.
 //! - Nothing readable is written to a disk. Messages name no file.
@@ -35,6 +35,7 @@ mod version;
 use anyhow::{Context, Result, ensure};
 use cache::Cache;
 use cli::client::location::Location;
+use cli::client::own_program::user_command;
 use content::Content;
 use host::process_end::{Exit, at_once};
 use kernel::mount_point::MountPoint;
@@ -44,7 +45,10 @@ use lease::LeaseTerms;
 use names::Names;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use s3_endpoint::S3Endpoint;
+use std::io::{BufRead, BufReader};
+use std::os::unix::process::CommandExt;
 use std::path::{PathBuf, absolute};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 use version::Version;
@@ -68,9 +72,15 @@ pub struct Options {
     /// No read succeeds later than this after access was withdrawn: 5 to 60
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(5..=60))]
     close_within: u64,
-    /// How long a read waits for a gateway before it fails
+    /// How long the mount waits for a gateway, and after SIGTERM for files to be closed
     #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = clap::value_parser!(u32).range(1..))]
     wait: u32,
+    /// Return when the folder is ready; `fusermount3 -u FOLDER` ends the mount
+    #[arg(long)]
+    background: bool,
+    /// The permissions of all files, such as 555 for scripts
+    #[arg(long, value_name = "OCTAL", default_value = "444", value_parser = parse_mode)]
+    file_mode: u16,
     /// Be the process that unmounts the folder after a mount was killed
     #[arg(long, hide = true)]
     janitor: bool,
@@ -91,6 +101,9 @@ pub fn run(options: Options) -> Result<()> {
             "the cache cannot be inside the folder that is mounted; name another one with --cache"
         );
     }
+    if options.background {
+        return start_in_background();
+    }
     // A core dump would contain plaintext and the cache's keys.
     set_dumpable_behavior(DumpableBehavior::NotDumpable).context("turning core dumps off")?;
     // Without the task that ends leases, files would stay readable.
@@ -102,9 +115,37 @@ pub fn run(options: Options) -> Result<()> {
     host::runtime::block_on(serve(options))
 }
 
+fn parse_mode(text: &str) -> Result<u16, &'static str> {
+    u16::from_str_radix(text, 8)
+        .ok()
+        .filter(|it| *it <= 0o777)
+        .ok_or("a mode has three octal digits, such as 555")
+}
+
+/// Runs the same command in a process of its own, and waits for its first line.
+fn start_in_background() -> Result<()> {
+    let words = std::env::args_os()
+        .skip(1)
+        .filter(|it| it != "--background");
+    let mut mount = user_command(&[])
+        .args(words)
+        .process_group(0)
+        .stdout(Stdio::piped())
+        .spawn()?;
+    match BufReader::new(mount.stdout.take().expect("it is piped"))
+        .lines()
+        .next()
+    {
+        Some(line) => host::stdout::write_line(&line?),
+        // It has said why.
+        None => at_once(Exit::Failed as u8),
+    }
+}
+
 async fn serve(options: Options) -> Result<()> {
+    let wait = Duration::from_secs(options.wait.into());
     let location = options.version.into_folder();
-    let version = Arc::new(Version::pin(S3Endpoint::of_user()?, &location).await?);
+    let version = Arc::new(Version::pin(S3Endpoint::of_user()?, &location, wait).await?);
     let mount_point = MountPoint::prepare(&options.folder)?;
     let cache = options.cache.zip(options.cache_size);
     let cache = cache.map(|(folder, size)| Cache::create(&folder, size));
@@ -120,8 +161,9 @@ async fn serve(options: Options) -> Result<()> {
     let mut signals = StopSignals::new()?;
     let mount_options = MountOptions {
         allow_other: options.allow_other,
+        file_mode: options.file_mode,
         patience: Patience {
-            time: Duration::from_secs(options.wait.into()),
+            time: wait,
             ceiling: Arc::clone(&version.ceiling),
         },
         terms,
@@ -133,7 +175,7 @@ async fn serve(options: Options) -> Result<()> {
             "{location} is mounted at {folder}; its identity is {identity}"
         ))?;
         tokio::select! {
-            () = signals.received() => Ok(()),
+            () = signals.received(mount.lingering(wait)) => Ok(()),
             ended = mount.unmounted() => ended,
         }
     };

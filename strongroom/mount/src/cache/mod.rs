@@ -27,7 +27,7 @@ use types::background::run_essential;
 use types::size::MIB;
 
 /// Blocks that wait to be written: at most 64 MiB. While the queue is full, downloads wait.
-const QUEUED_BLOCKS: usize = 256;
+const QUEUED_BLOCKS: usize = 1024;
 /// A disk that takes longer for a read, or to take a block, is left alone for a while.
 const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_secs(30);

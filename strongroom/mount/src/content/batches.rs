@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 /// A batch is full once it has so many blocks' worth of bytes, or so many items.
-pub(super) const BATCH_BLOCKS: u64 = 32;
+pub(super) const BATCH_BLOCKS: u64 = 128;
 pub(super) const BATCH_ITEMS: usize = 256;
 /// Items wait no longer than this for a slow batch, and no longer for its readers.
 const MAX_GATHERING: Duration = Duration::from_millis(25);

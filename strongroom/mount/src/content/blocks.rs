@@ -5,12 +5,17 @@
 //! ```
 //!
 //! Memory is counted from the claim on. Only a block that a reader waits for may exceed the limit.
+//!
+//! Read-ahead lives on *credit*: what was read ahead and never taken stays below a sixth of what was taken, and a first loan.
 
 use crate::failure::Failure;
 use crate::ids::{BlockId, Inode};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use tokio::sync::oneshot;
+
+const FIRST_CREDIT: usize = 16 << 20;
+const TAKEN_FOR_CREDIT: usize = 6;
 
 pub(super) type Arrival = Result<Bytes, Failure>;
 
@@ -28,6 +33,10 @@ pub(super) struct Blocks {
     /// Those that are here, by their number of arrival.
     by_age: BTreeMap<u64, BlockId>,
     arrivals: u64,
+    /// In bytes.
+    credit: usize,
+    /// Those that have used credit, and return it when they are taken.
+    lent: HashSet<BlockId>,
 }
 
 enum Slot {
@@ -50,12 +59,19 @@ impl Blocks {
             slots: BTreeMap::new(),
             by_age: BTreeMap::new(),
             arrivals: 0,
+            credit: FIRST_CREDIT,
+            lent: HashSet::new(),
         }
+    }
+
+    /// For walks and streams. They leave some for the beginnings of files that are opened.
+    pub(super) fn spare_credit(&self) -> u64 {
+        self.credit.saturating_sub(FIRST_CREDIT / 8) as u64
     }
 
     /// Whether the caller must now fetch the block, and [settle](Self::settle) it.
     pub(super) fn claim(&mut self, block: BlockId, length: usize, need: Need) -> bool {
-        if self.slots.contains_key(&block) {
+        if self.slots.contains_key(&block) || need == Need::Ahead && self.credit < length {
             return false;
         }
         while self.bytes + length > self.limit {
@@ -66,6 +82,10 @@ impl Blocks {
             }
         }
         self.bytes += length;
+        if need == Need::Ahead {
+            self.credit -= length;
+            self.lent.insert(block);
+        }
         let waiting = Vec::new();
         self.slots.insert(block, Slot::Coming { length, waiting });
         true
@@ -97,7 +117,10 @@ impl Blocks {
                 };
                 self.slots.insert(block, here);
             }
-            Err(_) => self.bytes -= length,
+            Err(_) => {
+                self.bytes -= length;
+                self.credit += length * usize::from(self.lent.remove(&block));
+            }
         }
         for reader in waiting {
             // It may have given up.
@@ -107,7 +130,9 @@ impl Blocks {
 
     /// The kernel keeps what it has taken, so a block is dropped after its last byte.
     pub(super) fn note_taken(&mut self, block: BlockId, count: usize) {
-        if let Some(Slot::Here { untaken, .. }) = self.slots.get_mut(&block) {
+        self.credit += count / TAKEN_FOR_CREDIT;
+        if let Some(Slot::Here { untaken, bytes, .. }) = self.slots.get_mut(&block) {
+            self.credit += bytes.len() * usize::from(self.lent.remove(&block));
             *untaken = untaken.saturating_sub(count);
             if *untaken == 0 {
                 self.remove(block);
@@ -131,6 +156,7 @@ impl Blocks {
         };
         self.bytes -= bytes.len();
         self.by_age.remove(&arrival);
+        self.lent.remove(&block);
     }
 }
 

@@ -9,7 +9,7 @@ use super::pace::Pace;
 use crate::cache::Cache;
 use crate::failure::Failure;
 use crate::ids::{BlockId, File, Inode};
-use crate::lease::{LeaseTerms, Moment};
+use crate::lease::{LeaseTerms, Moment, Stamp};
 use crate::version::Version;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -22,7 +22,7 @@ use types::background::essential;
 /// For blocks in memory.
 const MEMORY_BYTES: usize = 256 << 20;
 /// Blocks that one thread reads from the cache in a row.
-const CACHE_READ_BLOCKS: usize = 16;
+const CACHE_READ_BLOCKS: usize = 64;
 /// Requests of their own that are under way. Further ones wait.
 const MAX_OWN_REQUESTS: usize = 32;
 
@@ -187,8 +187,8 @@ impl Fetcher {
         drop(unanswered);
         while let Some(item) = items.front_mut() {
             match entries.begin(item.length()).await? {
-                Ok(()) => {
-                    self.grant(item.file.inode, sent);
+                Ok(stamp) => {
+                    self.grant(item.file.inode, sent, stamp);
                     while !item.blocks.is_empty() {
                         let number = item.blocks.start;
                         let bytes = entries.take(item.file.block_length(number)).await?;
@@ -204,9 +204,9 @@ impl Fetcher {
         Ok(())
     }
 
-    fn grant(&self, file: Inode, sent: Moment) {
+    fn grant(&self, file: Inode, sent: Moment, stamp: Option<Stamp>) {
         let mut state = self.state.lock();
-        state.leases.grant(file, sent);
+        state.leases.grant(file, sent, stamp);
         state.lease_pace.note(Moment::now());
         state.answer(file, &Ok(()));
     }

@@ -28,7 +28,7 @@ use blocks::Need;
 use bytes::Bytes;
 use fetcher::{Fetcher, Lane, Order, State};
 use parking_lot::Mutex;
-use std::collections::HashSet;
+use std::collections::{HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,18 +36,23 @@ use tokio::sync::oneshot;
 use trails::{Trails, Window};
 
 /// A file of up to so many blocks is *small*: it is fetched whole. Of others, an open fetches the first block.
-const SMALL_BLOCKS: u64 = 4;
+const SMALL_BLOCKS: u64 = 16;
+/// The blocks of one position in a large file. A single read of the kernel should not look like a trail.
+const STEP_BLOCKS: u64 = 4;
 /// 64 MiB for one reader of a large file, and 128 MiB for all.
 const STREAM_WINDOW: Window = Window {
     each: 256,
     all: 512,
-    together: BATCH_BLOCKS,
+    together: BATCH_BLOCKS / STEP_BLOCKS,
+    credit: 0,
 };
 
 pub(crate) struct Content {
     names: Arc<Names>,
     fetcher: Arc<Fetcher>,
     walks: Mutex<Trails>,
+    /// The endings of the last files that were opened.
+    endings: Mutex<VecDeque<String>>,
     streams: Mutex<Trails>,
     /// Files that were opened before. The kernel may still have their pages.
     opened: Mutex<HashSet<Inode>>,
@@ -66,6 +71,7 @@ impl Content {
             names,
             fetcher: Fetcher::start(version, cache, terms),
             walks: Mutex::default(),
+            endings: Mutex::default(),
             streams: Mutex::default(),
             opened: Mutex::default(),
             kernel_forgets: AtomicBool::new(false),
@@ -76,11 +82,7 @@ impl Content {
     /// whether the file was opened before.
     pub(crate) fn prepare(self: &Arc<Self>, file: &Arc<File>) -> bool {
         let mut order = Order::default();
-        self.claim_beginning(
-            (&mut self.fetcher.state.lock(), &mut order),
-            file,
-            Need::Now,
-        );
+        self.claim_beginning((&mut self.fetcher.state.lock(), &mut order), file);
         self.fetcher.send(order, Lane::Shared);
         let is_new = self.opened.lock().insert(file.inode);
         if let Some(cache) = self.fetcher.cache.as_ref().filter(|_| is_new) {
@@ -196,19 +198,27 @@ impl Content {
     }
 
     fn read_ahead(&self, file: &Arc<File>, numbers: Range<u64>) {
-        let paced = self.fetcher.state.lock().block_pace.ahead(Moment::now());
-        let all = STREAM_WINDOW.all.min(paced);
-        let window = Window {
-            all,
-            ..STREAM_WINDOW
-        };
-        for number in numbers {
-            let (place, now) = ((number, file.block_count()), Moment::now());
-            let ahead = self.streams.lock().step(file.inode, place, window, now);
+        for at in numbers.start / STEP_BLOCKS..numbers.end.div_ceil(STEP_BLOCKS) {
+            let (mut state, mut order, now) =
+                (self.fetcher.state.lock(), Order::default(), Moment::now());
+            let window = Window {
+                all: STREAM_WINDOW
+                    .all
+                    .min(state.block_pace.ahead(now) / STEP_BLOCKS),
+                credit: state.blocks.spare_credit() / (STEP_BLOCKS * BLOCK_BYTES),
+                ..STREAM_WINDOW
+            };
+            let ahead = self.streams.lock().step(
+                file.inode,
+                (at, file.block_count().div_ceil(STEP_BLOCKS)),
+                window,
+                now,
+            );
             if !ahead.is_empty() {
-                let (mut state, mut order) = (self.fetcher.state.lock(), Order::default());
+                let blocks =
+                    ahead.start * STEP_BLOCKS..(ahead.end * STEP_BLOCKS).min(file.block_count());
                 self.fetcher
-                    .claim((&mut state, &mut order), file, ahead, Need::Ahead);
+                    .claim((&mut state, &mut order), file, blocks, Need::Ahead);
                 drop(state);
                 self.fetcher.send(order, Lane::Own);
             }
@@ -216,12 +226,7 @@ impl Content {
     }
 
     /// Claims what an open needs: a lease, and the first bytes unless the kernel is likely to have them.
-    fn claim_beginning(
-        &self,
-        (state, order): (&mut State, &mut Order),
-        file: &Arc<File>,
-        need: Need,
-    ) {
+    fn claim_beginning(&self, (state, order): (&mut State, &mut Order), file: &Arc<File>) {
         let verdict = state.leases.verdict(file.inode, Moment::now());
         if let Some(Err(_)) = verdict {
             return;
@@ -229,7 +234,7 @@ impl Content {
         if self.kernel_forgets.load(Ordering::Relaxed) || !self.opened.lock().contains(&file.inode)
         {
             self.fetcher
-                .claim((state, order), file, beginning(file), need);
+                .claim((state, order), file, beginning(file), Need::Ahead);
         }
         if verdict.is_none() && !state.asked.contains_key(&file.inode) {
             order.ask_for_lease(state, file);

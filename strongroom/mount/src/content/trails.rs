@@ -1,6 +1,6 @@
 //! Notices readers that go forward, and says what to read ahead for them. This module does no I/O.
 //!
-//! The same rules hold for the files of a folder and for the blocks of a file. A *trail* is one reader's way through one
+//! The same rules hold for the files of a folder and for the pieces of a file. A *trail* is one reader's way through one
 //! of them. Its window grows with each step, so a reader that stops early has cost only a few times what it has read.
 
 use crate::ids::Inode;
@@ -22,7 +22,7 @@ const GROWTH: u64 = 4;
 /// After this time without a step, a trail leaves its share to the others.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// In files or in blocks.
+/// In positions.
 #[derive(Clone, Copy)]
 pub(super) struct Window {
     /// For one trail.
@@ -31,6 +31,8 @@ pub(super) struct Window {
     pub(super) all: u64,
     /// So many are asked for at once, if the window allows it.
     pub(super) together: u64,
+    /// The most that may be added now.
+    pub(super) credit: u64,
 }
 
 /// The trail that was used last is the first.
@@ -68,7 +70,9 @@ impl Trails {
             let is_active = |it: &&Trail| it.ahead > it.last + 1 && now < it.used + IDLE;
             let sharing = 1 + self.0.iter().filter(is_active).count() as u64;
             let most = window.each.min(window.all / sharing).max(2);
-            let size = (trail.steps * GROWTH).min(most);
+            let size = (trail.steps * GROWTH)
+                .min(most)
+                .min(trail.ahead - trail.last - 1 + window.credit);
             let end = (trail.last + 1 + size).min(length);
             let count = end.saturating_sub(trail.ahead);
             if count >= window.together.min(size / 2) || (count > 0 && end == length) {
@@ -118,6 +122,7 @@ mod tests {
         each: 256,
         all: 512,
         together: 32,
+        credit: 1000,
     };
 
     /// What each step reads ahead.

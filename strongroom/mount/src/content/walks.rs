@@ -1,7 +1,6 @@
 //! Reads ahead for readers that open the files of a folder in order.
 
 use super::batches::BATCH_ITEMS;
-use super::blocks::Need;
 use super::fetcher::{Lane, Order};
 use super::trails::Window;
 use super::{Content, beginning};
@@ -16,15 +15,25 @@ use types::background::essential;
 const WALK_BYTES: u64 = 96 << 20;
 /// For one walk.
 const WALK_FILES: u64 = 1024;
+/// A walk reads ahead only files that end like one of so many last ones.
+const KEPT_ENDINGS: usize = 32;
 
 impl Content {
     /// Reads ahead if this file continues a walk.
     pub(super) fn follow_walk(self: &Arc<Self>, file: &File) {
-        let paced = {
+        let mut endings = self.endings.lock();
+        endings.push_front(ending(file).to_owned());
+        endings.truncate(KEPT_ENDINGS);
+        drop(endings);
+        let bytes = file.bytes_of(&beginning(file)).end.max(1);
+        let (paced, credit) = {
             // A file may need only its bytes from the cache, or only a lease.
             let (mut state, now) = (self.fetcher.state.lock(), Moment::now());
             let by_blocks = state.block_pace.ahead(now) / beginning(file).end.max(1);
-            by_blocks.max(state.lease_pace.ahead(now))
+            (
+                by_blocks.max(state.lease_pace.ahead(now)),
+                state.blocks.spare_credit() / bytes,
+            )
         };
         let tree = self.names.tree();
         let node = tree.node(file.inode);
@@ -32,11 +41,12 @@ impl Content {
             return;
         };
         let listing = tree.listing(folder).expect("the file has a position");
-        let all = paced.min(WALK_BYTES / file.bytes_of(&beginning(file)).end.max(1));
+        let all = paced.min(WALK_BYTES / bytes);
         let window = Window {
             each: WALK_FILES.min(all / 2),
             all,
             together: BATCH_ITEMS as u64,
+            credit,
         };
         let (at, length) = (u64::from(position), listing.children.len() as u64);
         let ahead = self
@@ -73,12 +83,25 @@ impl Content {
 
     fn fetch_ahead(&self, files: &[Arc<File>]) {
         let (mut state, mut order) = (self.fetcher.state.lock(), Order::default());
-        for file in files {
-            self.claim_beginning((&mut state, &mut order), file, Need::Ahead);
+        let endings = self.endings.lock().clone();
+        for file in files
+            .iter()
+            .filter(|file| endings.iter().any(|it| it == ending(file)))
+        {
+            self.claim_beginning((&mut state, &mut order), file);
         }
         drop(state);
         self.fetcher.send(order, Lane::Own);
     }
+}
+
+/// Empty unless it looks like a type of file, rather than a number or a digest.
+fn ending(file: &File) -> &str {
+    let ending = file.key.rsplit_once('.').map_or("", |(_, it)| it);
+    let is_type = ending.len() <= 12
+        && ending.starts_with(char::is_alphabetic)
+        && !ending.contains(['/', '-']);
+    if is_type { ending } else { "" }
 }
 
 fn files_at(tree: &Tree, folder: Inode, positions: Range<u64>) -> Vec<Arc<File>> {

@@ -1,10 +1,10 @@
 //! The process that cleans up after a mount was killed.
 //!
-//! A killed mount leaves a folder in which everything fails. So the *janitor* waits for the mount's end, and unmounts.
-//! FUSE's own `auto_unmount` does that for an ordinary user only from `fusermount3` 3.15 on. If the janitor was killed too,
-//! the next mount at that folder cleans up.
+//! A killed mount leaves a folder in which everything fails. If the mount has made the folder, the *janitor* unmounts and removes
+//! it. Any other folder would then look like a data set without files, so it is left to the next mount there.
 //!
-//! Its standard input brings the mount's device, and ends with the mount. By then, the folder may have another mount.
+//! Its standard input brings the mount's device and who has made the folder, and ends with the mount. By then, the folder may have
+//! another mount.
 
 use super::mount_point::{abort_file, device_at, unmount_if_dead};
 use super::signals::StopSignals;
@@ -35,8 +35,8 @@ impl Janitor {
     }
 
     /// A mount goes on without a janitor that was killed.
-    pub(super) fn tell(&mut self, device: u64) {
-        drop(writeln!(self.0, "{device}"));
+    pub(super) fn tell(&mut self, device: u64, is_temporary: bool) {
+        drop(writeln!(self.0, "{device} {is_temporary}"));
     }
 }
 
@@ -51,16 +51,28 @@ pub(crate) fn run(folder: &Path) -> Result<()> {
             .map_while(Result::ok)
             .try_for_each(|it| line.send(it))
     });
-    let (mut device, mut was_dying) = (None, false);
+    let (mut device, mut is_temporary, mut was_dying) = (None, false, false);
+    let mut was_aborted = false;
     loop {
         match lines.recv_timeout(TICK) {
-            Ok(line) => device = line.parse().ok(),
-            Err(RecvTimeoutError::Disconnected) => return unmount_if_dead(folder),
+            Ok(line) => {
+                (device, is_temporary) = (
+                    line.split(' ').next().and_then(|it| it.parse().ok()),
+                    line.ends_with("true"),
+                )
+            }
+            Err(RecvTimeoutError::Disconnected) => {
+                if is_temporary && (unmount_if_dead(folder)? || was_aborted) {
+                    fs::remove_dir(folder)?;
+                }
+                return Ok(());
+            }
             Err(RecvTimeoutError::Timeout) => {
                 let status = fs::read_to_string(format!("/proc/{mount}/status"));
                 let is_dying = status.is_ok_and(|it| it.contains("\nState:\tZ"));
                 if let Some(device) = device.filter(|_| is_dying && was_dying) {
                     abort(folder, device);
+                    was_aborted = true;
                 }
                 was_dying = is_dying;
             }

@@ -25,6 +25,7 @@ pub(crate) use patience::Patience;
 use crate::content::Content;
 use crate::lease::LeaseTerms;
 use crate::names::Names;
+use crate::notices::notice;
 use anyhow::{Context, Result, anyhow};
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use janitor::Janitor;
@@ -34,6 +35,7 @@ use requests::Requests;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use types::background::essential;
 
@@ -42,6 +44,7 @@ const MAX_THREADS: usize = 8;
 
 pub(crate) struct MountOptions {
     pub(crate) allow_other: bool,
+    pub(crate) file_mode: u16,
     pub(crate) patience: Patience,
     pub(crate) terms: LeaseTerms,
 }
@@ -65,11 +68,16 @@ impl Mount {
         let folder = &mount_point.path;
         let mut janitor = Janitor::start(folder)?;
         let files = OpenFiles::new(content);
-        let requests = Requests::new(names, Arc::clone(&files), options.patience);
+        let requests = Requests::new(
+            names,
+            Arc::clone(&files),
+            options.patience,
+            options.file_mode,
+        );
         let session = Session::new(requests, folder, &config(options.allow_other));
         let mut session = session.map_err(|error| explained(&error, folder))?;
         let device = device_at(folder).context("looking at the mounted folder")?;
-        janitor.tell(device);
+        janitor.tell(device, mount_point.is_temporary);
         files.pages.notifier.get_or_init(|| session.notifier());
         let unmounter = session.unmount_callable();
         tokio::spawn(essential(
@@ -94,6 +102,23 @@ impl Mount {
         (&mut self.ended).await?.context("serving the folder")
     }
 
+    /// Returns when no file is in use, or after this time.
+    pub(crate) fn lingering(&self, longest: Duration) -> impl Future<Output = ()> + use<> {
+        let files = Arc::clone(&self.files);
+        async move {
+            let began = Instant::now();
+            if files.is_in_use() {
+                notice(format!(
+                    "the mount ends when its files are closed, or in {} s (--wait)",
+                    longest.as_secs()
+                ));
+            }
+            while files.is_in_use() && began.elapsed() < longest {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+
     /// Unmounts, also while files are open. Their reads fail from now on.
     pub(crate) async fn end(mut self) -> Result<()> {
         self.files.close_all().await;
@@ -112,6 +137,7 @@ fn config(allow_other: bool) -> Config {
         // Every user can read the table of mounts, so it does not name the data set.
         MountOption::FSName("strongroom".to_owned()),
         MountOption::RO,
+        MountOption::DefaultPermissions,
         MountOption::NoAtime,
         MountOption::NoDev,
         MountOption::NoSuid,

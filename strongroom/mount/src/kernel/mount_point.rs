@@ -32,7 +32,7 @@ pub(crate) fn require_fuse() -> Result<()> {
 pub(crate) struct MountPoint {
     /// The full one.
     pub(super) path: PathBuf,
-    is_temporary: bool,
+    pub(super) is_temporary: bool,
 }
 
 impl MountPoint {
@@ -89,8 +89,8 @@ pub(super) fn abort_file(device: u64) -> String {
     format!("/sys/fs/fuse/connections/{device}/abort")
 }
 
-/// Unmounts what a killed mount has left.
-pub(super) fn unmount_if_dead(folder: &Path) -> Result<()> {
+/// Unmounts what a killed mount has left. Returns whether there was such a mount.
+pub(super) fn unmount_if_dead(folder: &Path) -> Result<bool> {
     let ((answer, answered), asked) = (mpsc::channel(), folder.to_owned());
     // The kernel does not keep the answer to `statfs`, so it asks the mount.
     spawn_abandonable(move || answer.send(rustix::fs::statfs(asked).err()));
@@ -102,11 +102,11 @@ pub(super) fn unmount_if_dead(folder: &Path) -> Result<()> {
         );
     };
     if !matches!(error, Some(Errno::NOTCONN | Errno::CONNABORTED)) {
-        return Ok(());
+        return Ok(false);
     }
     // Only root may do that without the helper.
     if unmount(folder, UnmountFlags::DETACH).is_ok() {
-        return Ok(());
+        return Ok(true);
     }
     let helped = |helper| {
         let status = Command::new(helper)
@@ -120,5 +120,5 @@ pub(super) fn unmount_if_dead(folder: &Path) -> Result<()> {
         "{0} is left from a mount that was killed; run `fusermount3 -uz {0}`",
         folder.display()
     );
-    Ok(())
+    Ok(true)
 }

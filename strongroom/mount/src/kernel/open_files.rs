@@ -19,6 +19,8 @@ use types::background::essential;
 
 /// The kernel repeats a failed read at once. That attempt must not wait all over again.
 const REPEATED_WITHIN: Duration = Duration::from_secs(1);
+/// A loader has no file open between two samples.
+const IDLE_AFTER: Duration = Duration::from_secs(3);
 
 pub(super) struct OpenFiles {
     pub(super) content: Arc<Content>,
@@ -27,6 +29,7 @@ pub(super) struct OpenFiles {
     files: Mutex<HashMap<Inode, OpenFile>>,
     /// The mount ends. From now on, no file has a lease.
     is_ending: AtomicBool,
+    last_closed: Mutex<Moment>,
 }
 
 struct OpenFile {
@@ -56,11 +59,16 @@ impl OpenFiles {
             pages: Arc::default(),
             files: Mutex::default(),
             is_ending: AtomicBool::new(false),
+            last_closed: Mutex::default(),
         })
     }
 
     pub(super) fn is_ending(&self) -> bool {
         self.is_ending.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn is_in_use(&self) -> bool {
+        !self.files.lock().is_empty() || Moment::now() < *self.last_closed.lock() + IDLE_AFTER
     }
 
     /// Waits for a lease, and counts the file as open.
@@ -95,6 +103,7 @@ impl OpenFiles {
                 self.content.note_reuse(open.was_read);
             }
             files.remove(&inode);
+            *self.last_closed.lock() = Moment::now();
         }
     }
 

@@ -4,8 +4,8 @@
 //! minutes in an outage. The pages behind it would stay readable meanwhile. So pages are dropped in the *gaps* between
 //! waiting reads, and each gap is chosen just before its turn.
 //!
-//! A new read can still get in the way. Then the gap is divided anew, and that read fails: the call that waits for it holds
-//! a thread, which `kill -9` cannot end.
+//! A new read can still get in the way. Then the gap is divided anew, and the first call waits on a thread of its own. A read
+//! that a program needs fails only when those threads run out.
 
 use super::waiting_reads::{ReadId, WaitingReads};
 use crate::ids::{File, Inode};
@@ -13,6 +13,7 @@ use fuser::{INodeNo, Notifier};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 use std::{fs, io};
@@ -28,6 +29,8 @@ const MIN_PIECE_BYTES: u64 = 1 << 20;
 const MAX_PIECE_BYTES: u64 = 64 << 20;
 /// If a gap takes longer, a new read has locked one of its pages.
 const STUCK: Duration = Duration::from_millis(100);
+/// Tokio has 512 threads for them, for other calls, and for reads of the cache.
+const MAX_STUCK_CALLS: usize = 384;
 
 /// The kernel holds back further read-ahead, whose pages are locked all the same. Its limit for an ordinary user depends on the
 /// host's memory, and is about 330 for each GB.
@@ -42,6 +45,7 @@ pub(super) struct Pages {
     /// Set before the first request.
     pub(super) notifier: OnceLock<Notifier>,
     waiting: Mutex<WaitingReads>,
+    stuck_calls: AtomicUsize,
     jam_cleared: Mutex<Option<Instant>>,
     /// Shared during each call. The process must not exit meanwhile: that thread may wait for its answer.
     calls: Arc<RwLock<()>>,
@@ -132,9 +136,11 @@ impl Pages {
     }
 
     async fn unblock(self: Arc<Self>, file: Inode, gap: Range<u64>, mut call: Call) {
+        let is_urgent = self.stuck_calls.fetch_add(1, Ordering::Relaxed) >= MAX_STUCK_CALLS;
         while timeout(STUCK, &mut call).await.is_err() {
-            self.waiting.lock().clear_range(file, &gap);
+            self.waiting.lock().clear_range(file, &gap, is_urgent);
         }
+        self.stuck_calls.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -1,10 +1,11 @@
 //! When a request that waits for the cluster is given up.
 
 use super::signals::SignalSets;
-use crate::notices::notice;
 use crate::version::Ceiling;
-use fuser::Errno;
+use fuser::{Errno, Request, RequestId};
+use parking_lot::Mutex;
 use rustix::process::Signal;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -14,10 +15,28 @@ const TICK: Duration = Duration::from_millis(100);
 /// It looks for a signal only so often: that reads a file, and thousands of requests may wait.
 const SIGNAL_TICK: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// The requests whose threads have got a signal lately, the newest last.
+static INTERRUPTED: Mutex<VecDeque<(RequestId, Instant)>> = Mutex::new(VecDeque::new());
+
+/// Who waits for an answer.
+#[derive(Clone, Copy)]
+pub(super) struct Asker {
+    request: RequestId,
+    /// 0: it is outside the mount's PID namespace.
+    thread: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub(super) enum GiveUp {
+    #[error(
+        "a read has failed, because the cluster has not answered in time; --wait sets how long reads wait"
+    )]
     Timeout,
+    #[error("a read that waited for the cluster was interrupted by a signal")]
     Interrupted,
+    #[error(
+        "a read that waited for the cluster has failed, because the lease of its file has ended"
+    )]
     Cancelled,
 }
 
@@ -38,21 +57,21 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// Does the work for a request of this thread, unless that should wait no longer.
+    /// Does the work for a request, unless that should wait no longer.
     pub(super) async fn within<T>(
         &self,
-        thread: u32,
+        asker: Asker,
         is_cancelled: impl Fn() -> bool,
         work: impl Future<Output = T>,
     ) -> Result<T, GiveUp> {
         tokio::select! {
             biased;
             done = work => Ok(done),
-            reason = self.run_out(thread, is_cancelled) => Err(reason),
+            reason = self.run_out(asker, is_cancelled) => Err(reason),
         }
     }
 
-    async fn run_out(&self, thread: u32, is_cancelled: impl Fn() -> bool) -> GiveUp {
+    async fn run_out(&self, asker: Asker, is_cancelled: impl Fn() -> bool) -> GiveUp {
         let (mut waited, mut looked_for_signal) = (Duration::ZERO, Instant::now());
         loop {
             let began = Instant::now();
@@ -64,13 +83,10 @@ impl Patience {
                 return GiveUp::Cancelled;
             }
             if waited >= self.time {
-                notice(
-                    "a read has failed, because the cluster has not answered in time; --wait sets how long reads wait",
-                );
                 return GiveUp::Timeout;
             }
             if looked_for_signal.elapsed() >= SIGNAL_TICK {
-                if is_being_stopped(thread) {
+                if asker.is_being_stopped() {
                     return GiveUp::Interrupted;
                 }
                 looked_for_signal = Instant::now();
@@ -79,15 +95,37 @@ impl Patience {
     }
 }
 
-/// Whether a thread was killed, or has got Ctrl-C. The kernel lets neither take effect before the mount has answered.
-///
-/// FUSE's own interrupts come for every signal, such as that of a child that has ended. Few programs expect an open or
-/// a page fault to fail for that.
-fn is_being_stopped(thread: u32) -> bool {
-    let sets = SignalSets::of(thread);
-    let is_pending = |signal: Signal| {
-        (sets.has("SigPnd", signal) || sets.has("ShdPnd", signal)) && !sets.has("SigBlk", signal)
-    };
-    // Each signal that ends a process shows as SIGKILL.
-    is_pending(Signal::KILL) || is_pending(Signal::INT)
+impl Asker {
+    pub(super) fn of(request: &Request) -> Self {
+        Self {
+            request: request.request_id(),
+            thread: request.pid(),
+        }
+    }
+
+    pub(super) fn note_signal(request: RequestId) {
+        let mut all = INTERRUPTED.lock();
+        while all
+            .pop_front_if(|(_, at)| at.elapsed() > 10 * SIGNAL_TICK)
+            .is_some()
+        {}
+        all.push_back((request, Instant::now()));
+    }
+
+    /// Whether it was killed, or has got Ctrl-C. The kernel lets neither take effect before the mount has answered.
+    ///
+    /// FUSE's interrupts come for every signal, such as that of a child that has ended. Few programs expect an open to
+    /// fail for that, so they count only for a thread that cannot be seen.
+    fn is_being_stopped(self) -> bool {
+        if self.thread == 0 {
+            return INTERRUPTED.lock().iter().any(|(it, _)| *it == self.request);
+        }
+        let sets = SignalSets::of(self.thread);
+        let is_pending = |signal: Signal| {
+            (sets.has("SigPnd", signal) || sets.has("ShdPnd", signal))
+                && !sets.has("SigBlk", signal)
+        };
+        // Each signal that ends a process shows as SIGKILL.
+        is_pending(Signal::KILL) || is_pending(Signal::INT)
+    }
 }

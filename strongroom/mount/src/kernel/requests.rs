@@ -3,7 +3,7 @@
 
 use super::open_files::OpenFiles;
 use super::pages::MAX_READS_AHEAD;
-use super::patience::{GiveUp, Patience};
+use super::patience::{Asker, GiveUp, Patience};
 use crate::failure::Failure;
 use crate::ids::Inode;
 use crate::names::{Names, Node, Tree};
@@ -11,7 +11,7 @@ use crate::notices::notice;
 use fuser::{
     Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
     KernelConfig, LockOwner, OpenFlags, ReplyAttr, ReplyData, ReplyDirectoryPlus, ReplyEmpty,
-    ReplyEntry, ReplyOpen, ReplyXattr, Request,
+    ReplyEntry, ReplyOpen, ReplyStatfs, ReplyXattr, Request, RequestId,
 };
 use rustix::process::{getgid, getuid};
 use std::ffi::OsStr;
@@ -41,12 +41,18 @@ struct Server {
     names: Arc<Names>,
     files: Arc<OpenFiles>,
     patience: Patience,
+    file_mode: u16,
     /// What all files and folders have in common.
     common: FileAttr,
 }
 
 impl Requests {
-    pub(super) fn new(names: Arc<Names>, files: Arc<OpenFiles>, patience: Patience) -> Self {
+    pub(super) fn new(
+        names: Arc<Names>,
+        files: Arc<OpenFiles>,
+        patience: Patience,
+        file_mode: u16,
+    ) -> Self {
         let now = SystemTime::now();
         let common = FileAttr {
             ino: INodeNo(0),
@@ -70,6 +76,7 @@ impl Requests {
             names,
             files,
             patience,
+            file_mode,
             common,
         };
         Self {
@@ -105,14 +112,27 @@ impl Filesystem for Requests {
         }
     }
 
+    fn interrupt(&self, _: &Request, request: RequestId) -> Result<(), Errno> {
+        Asker::note_signal(request);
+        Ok(())
+    }
+
+    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
+        self.serve(|server| async move {
+            let (bytes, files) = server.names.size().await;
+            // `df` leaves out a file system without blocks.
+            reply.statfs(bytes.div_ceil(512).max(1), 0, 0, files, 0, 512, 255, 512);
+        });
+    }
+
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let Some(name) = name.to_str().map(str::to_owned) else {
             return reply.error(Errno::ENOENT);
         };
-        let thread = request.pid();
+        let asker = Asker::of(request);
         self.serve(|server| async move {
             let found = server.names.look_up(inode(parent), &name);
-            let attributes = match server.wait(thread, found).await {
+            let attributes = match server.wait(asker, found).await {
                 Ok(Some(found)) => server.attributes(found, server.names.tree().node(found)),
                 // With inode 0, the kernel remembers that the name is missing.
                 Ok(None) => server.common,
@@ -149,13 +169,10 @@ impl Filesystem for Requests {
     }
 
     fn opendir(&self, request: &Request, folder: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        let thread = request.pid();
+        let asker = Asker::of(request);
         self.serve(|server| async move {
             let flags = FopenFlags::FOPEN_CACHE_DIR | FopenFlags::FOPEN_KEEP_CACHE;
-            match server
-                .wait(thread, server.names.permit(inode(folder)))
-                .await
-            {
+            match server.wait(asker, server.names.permit(inode(folder))).await {
                 Ok(()) => reply.opened(FileHandle(0), flags),
                 Err(error) => reply.error(error),
             }
@@ -170,11 +187,11 @@ impl Filesystem for Requests {
         offset: u64,
         mut reply: ReplyDirectoryPlus,
     ) {
-        let (thread, folder) = (request.pid(), inode(folder));
+        let (asker, folder) = (Asker::of(request), inode(folder));
         let offset = u32::try_from(offset).unwrap_or(u32::MAX) as usize;
         self.serve(|server| async move {
             let listed = server.names.list_to(folder, offset.saturating_sub(2));
-            if let Err(error) = server.wait(thread, listed).await {
+            if let Err(error) = server.wait(asker, listed).await {
                 return reply.error(error);
             }
             server.add_entries(&server.names.tree(), folder, offset, &mut reply);
@@ -183,12 +200,12 @@ impl Filesystem for Requests {
     }
 
     fn open(&self, request: &Request, number: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        let thread = request.pid();
+        let asker = Asker::of(request);
         self.serve(|server| async move {
             let file = Arc::new(server.names.tree().file(inode(number)));
             let was_opened_before = server.files.content.prepare(&file);
             match server
-                .wait(thread, server.files.open(file, was_opened_before))
+                .wait(asker, server.files.open(file, was_opened_before))
                 .await
             {
                 Ok(()) => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE),
@@ -208,7 +225,10 @@ impl Filesystem for Requests {
         owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let (thread, wanted) = (request.pid(), offset..offset.saturating_add(size.into()));
+        let (asker, wanted) = (
+            Asker::of(request),
+            offset..offset.saturating_add(size.into()),
+        );
         // Only a read that bypasses the kernel's pages has an owner.
         let read = self
             .server
@@ -232,7 +252,7 @@ impl Filesystem for Requests {
                 patience.time = BRIEFLY;
             }
             let is_cancelled = || read.is_in_the_way() || server.files.is_ending();
-            let pieces = patience.within(thread, is_cancelled, bytes).await;
+            let pieces = patience.within(asker, is_cancelled, bytes).await;
             if matches!(pieces, Err(GiveUp::Timeout)) && !read.is_repeated {
                 read.note_timeout();
             }
@@ -267,12 +287,12 @@ impl Filesystem for Requests {
 impl Server {
     async fn wait<T>(
         &self,
-        thread: u32,
+        asker: Asker,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Errno> {
         errno_of(
             self.patience
-                .within(thread, || self.files.is_ending(), work)
+                .within(asker, || self.files.is_ending(), work)
                 .await,
         )
     }
@@ -321,7 +341,7 @@ impl Server {
             mtime: modified,
             ctime: modified,
             kind: FileType::RegularFile,
-            perm: 0o444,
+            perm: self.file_mode,
             ..self.common
         }
     }
@@ -333,12 +353,14 @@ fn inode(number: INodeNo) -> Inode {
 
 /// A program gets only the number, so the reason is printed. Failures of read-ahead do not come here.
 fn errno_of<T>(waited: Result<Result<T, Failure>, GiveUp>) -> Result<T, Errno> {
-    waited?.map_err(|failure| {
-        notice(&failure);
-        match failure {
-            Failure::Refused(_) => Errno::EACCES,
-            Failure::Erased | Failure::Rewritten => Errno::ESTALE,
-            Failure::Unavailable(_) | Failure::Ended => Errno::EIO,
-        }
-    })
+    waited
+        .inspect_err(|reason| notice(reason))?
+        .map_err(|failure| {
+            notice(&failure);
+            match failure {
+                Failure::Refused(_) => Errno::EACCES,
+                Failure::Erased | Failure::Rewritten => Errno::ESTALE,
+                Failure::Unavailable(_) | Failure::Ended => Errno::EIO,
+            }
+        })
 }

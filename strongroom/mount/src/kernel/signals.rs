@@ -1,12 +1,13 @@
 //! The signals that end a mount. One that ended the process by itself would leave the pages of open files.
 
 use anyhow::Result;
-use host::shutdown_signal::ShutdownSignal;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
 pub(crate) struct StopSignals {
-    shutdown: ShutdownSignal,
+    /// Schedulers send it to all processes of a job, which may still need its files.
+    terminate: unix::Signal,
+    interrupt: unix::Signal,
     quit: unix::Signal,
     /// `None`: under `nohup`.
     hangup: Option<unix::Signal>,
@@ -24,7 +25,8 @@ impl StopSignals {
         ));
         let is_nohup = SignalSets::of("self").has("SigIgn", Signal::HUP);
         Ok(Self {
-            shutdown: ShutdownSignal::new()?,
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
             quit: signal(SignalKind::quit())?,
             hangup: (!is_nohup)
                 .then(|| signal(SignalKind::hangup()))
@@ -32,9 +34,15 @@ impl StopSignals {
         })
     }
 
-    pub(crate) async fn received(&mut self) {
+    /// After SIGTERM, it also waits for `lingering`.
+    pub(crate) async fn received(&mut self, lingering: impl Future<Output = ()>) {
+        let terminated = async {
+            self.terminate.recv().await;
+            lingering.await;
+        };
         tokio::select! {
-            () = self.shutdown.received() => {}
+            () = terminated => {}
+            _ = self.interrupt.recv() => {}
             _ = self.quit.recv() => {}
             Some(()) = async { self.hangup.as_mut()?.recv().await } => {}
         }

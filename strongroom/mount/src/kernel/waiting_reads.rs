@@ -68,9 +68,13 @@ impl WaitingReads {
         (start < range.end).then_some(start..range.end)
     }
 
-    /// A read in this range is in the way.
-    pub(super) fn clear_range(&mut self, file: Inode, range: &Range<u64>) {
-        self.fail_cheapest(self.overlapping(file, range).map(|(id, _)| id).collect());
+    /// A read in this range is in the way. Unless that `is_urgent`, only read-ahead fails.
+    pub(super) fn clear_range(&mut self, file: Inode, range: &Range<u64>, is_urgent: bool) {
+        let all = self.overlapping(file, range).map(|(id, _)| id);
+        self.fail_cheapest(
+            all.filter(|id| is_urgent || self.reads[id].is_read_ahead)
+                .collect(),
+        );
     }
 
     /// Makes room for reads that the kernel may be holding back, as it does when `limit` are waiting.
@@ -130,10 +134,12 @@ mod tests {
         let marks = |reads: &WaitingReads| ids.map(|it| reads.is_in_the_way(it));
         reads.clear_jam(4);
         assert_eq!(marks(&reads), [false, false, false]);
-        reads.clear_range(file, &(0..50));
+        reads.clear_range(file, &(0..50), true);
         assert_eq!(marks(&reads), [true, false, false]);
         reads.remove(ids[0]);
-        reads.clear_range(file, &(0..50));
+        reads.clear_range(file, &(0..50), false);
+        assert_eq!(marks(&reads), [false, false, false]);
+        reads.clear_range(file, &(0..50), true);
         assert_eq!(marks(&reads), [false, true, false]);
 
         let jam = [(); 2].map(|()| reads.add(Inode(3), &(0..20), 10));

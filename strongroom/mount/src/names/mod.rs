@@ -21,6 +21,9 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use s3_endpoint::Listing;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OnceCell;
+use tokio::time::timeout;
 use tree::{FolderListing, Listed};
 use types::background::essential;
 
@@ -31,6 +34,8 @@ const LOOKUPS_FOR_A_PAGE: u32 = 4;
 const MAX_KEY_BYTES: usize = 1024;
 /// They take about 15 GB.
 const MAX_NAMES: usize = 100_000_000;
+/// `df` asks all file systems of a host, and must not hang.
+const SIZE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type NextPage = Shared<BoxFuture<'static, Result<(), Failure>>>;
 
@@ -38,6 +43,7 @@ pub(crate) struct Names {
     version: Arc<Version>,
     terms: LeaseTerms,
     tree: RwLock<Tree>,
+    size: OnceCell<Option<(u64, u64)>>,
     folders: Mutex<HashMap<Inode, FolderState>>,
 }
 
@@ -56,12 +62,27 @@ impl Names {
             version,
             terms,
             tree: RwLock::new(Tree::new(prefix)),
+            size: OnceCell::new(),
             folders: Mutex::default(),
         })
     }
 
     pub(crate) fn tree(&self) -> RwLockReadGuard<'_, Tree> {
         self.tree.read()
+    }
+
+    /// Bytes and files: of the version, or else of what was listed so far.
+    pub(crate) async fn size(&self) -> (u64, u64) {
+        let ask = async || {
+            timeout(SIZE_TIMEOUT, self.version.size())
+                .await
+                .ok()
+                .flatten()
+        };
+        self.size.get_or_init(ask).await.unwrap_or_else(|| {
+            let tree = self.tree();
+            (tree.bytes, tree.len() as u64)
+        })
     }
 
     /// `None`: the folder has no such name.

@@ -55,6 +55,7 @@ pub(crate) struct Tree {
     hasher: RandomState,
     listings: HashMap<Inode, FolderListing>,
     pub(super) has_odd_names: bool,
+    pub(super) bytes: u64,
 }
 
 impl Node {
@@ -95,6 +96,7 @@ impl Tree {
             hasher: RandomState::new(),
             listings: HashMap::new(),
             has_odd_names: false,
+            bytes: 0,
         }
     }
 
@@ -172,6 +174,10 @@ impl Tree {
                 continue;
             }
             let inode = self.add(folder, &entry);
+            // `load_dataset` would take the loader's `_train.jsonl.srindex` for data.
+            if entry.rest.starts_with('_') && entry.rest.ends_with(".srindex") {
+                continue;
+            }
             self.nodes[index(inode)].position = u32::try_from(listing.children.len()).ok();
             listing.children.push(inode);
         }
@@ -199,6 +205,7 @@ impl Tree {
             return known;
         }
         self.has_odd_names |= is_odd;
+        self.bytes += node.size;
         self.nodes.push(node);
         let inode = Inode(u32::try_from(self.nodes.len()).expect("names have a limit"));
         let hash = |inode: &Inode| {

@@ -2,6 +2,7 @@
 
 use super::{failure_of_item, garbled};
 use crate::failure::Failure;
+use crate::lease::Stamp;
 use bytes::{Buf, Bytes};
 use tar::{EntryType, Header, PaxExtensions};
 
@@ -37,17 +38,27 @@ impl<B: Body> Entries<B> {
 
     /// Begins the next entry. The caller then [takes](Self::take) its `length` bytes. The inner error is that of the
     /// item; after the outer one, no entry follows.
-    pub(crate) async fn begin(&mut self, length: u64) -> Result<Result<(), Failure>, Failure> {
+    pub(crate) async fn begin(
+        &mut self,
+        length: u64,
+    ) -> Result<Result<Option<Stamp>, Failure>, Failure> {
         let mut header = self.header().await?;
-        let mut mark = None;
+        let (mut mark, mut stamp) = (None, None);
         if header.entry_type() == EntryType::XHeader {
             let size = header.size().ok().and_then(|it| usize::try_from(it).ok());
             let size = size.filter(|size| *size <= MAX_PAX_BYTES);
             let records = self.take(size.ok_or_else(malformed)?).await?;
-            let mut records = PaxExtensions::new(&records).map_while(Result::ok);
-            let error = records.find(|record| record.key() == Ok("STRONGROOM.error"));
-            let code = error.and_then(|record| record.value().ok());
-            mark = Some(code.ok_or_else(malformed)?.to_owned());
+            let value = |key| {
+                PaxExtensions::new(&records)
+                    .map_while(Result::ok)
+                    .find(|it| it.key() == Ok(key))?
+                    .value()
+                    .ok()
+            };
+            stamp = value("STRONGROOM.stamp").and_then(|it| Stamp::from_str_radix(it, 16).ok());
+            if stamp.is_none() {
+                mark = Some(value("STRONGROOM.error").ok_or_else(malformed)?.to_owned());
+            }
             header = self.header().await?;
         }
         let expected = if mark.is_some() { 0 } else { length };
@@ -56,7 +67,7 @@ impl<B: Body> Entries<B> {
             && header.size().is_ok_and(|size| size == expected);
         self.number += 1;
         match is_expected {
-            true => Ok(mark.map_or(Ok(()), |code| Err(failure_of_item(&code)))),
+            true => Ok(mark.map_or(Ok(stamp), |code| Err(failure_of_item(&code)))),
             false => Err(malformed()),
         }
     }
@@ -146,7 +157,7 @@ mod tests {
         let pieces = Vec::from_iter(tar.chunks(piece).map(Bytes::copy_from_slice));
         let mut entries = Entries::new(pieces.into_iter());
         let mut next = async |length: usize| match entries.begin(length as u64).await? {
-            Ok(()) => Ok::<Item, Failure>(Ok(entries.take(length).await?.to_vec())),
+            Ok(_) => Ok::<Item, Failure>(Ok(entries.take(length).await?.to_vec())),
             Err(failure) => Ok(Err(failure)),
         };
         let lengths = expected.iter().map(|it| it.as_ref().map_or(7, Vec::len));

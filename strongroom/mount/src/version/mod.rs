@@ -24,7 +24,7 @@ use serde::Serialize;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use types::reason::Reason;
 
 const IDENTITY: &str = "x-strongroom-dataset-identity";
@@ -52,13 +52,30 @@ struct Line<'a> {
 
 impl Version {
     /// Finds the version, and fixes its identity.
-    pub(crate) async fn pin(endpoint: S3Endpoint, location: &Location) -> Result<Self> {
+    pub(crate) async fn pin(
+        endpoint: S3Endpoint,
+        location: &Location,
+        wait: Duration,
+    ) -> Result<Self> {
         let Location { bucket, prefix } = location;
         let ceiling = Arc::new(Ceiling::default());
-        let (answer, _) = match ceiling
-            .send(|| list(&endpoint, bucket, prefix, 1, None))
-            .await
-        {
+        let began = Instant::now();
+        let listed = loop {
+            match ceiling
+                .send(|| list(&endpoint, bucket, prefix, 1, None))
+                .await
+            {
+                Err(error)
+                    if began.elapsed() < wait
+                        && !is_bad_certificate(&error)
+                        && matches!(failure(&error), Failure::Unavailable(_)) =>
+                {
+                    sleep(Duration::from_secs(1)).await
+                }
+                listed => break listed,
+            }
+        };
+        let (answer, _) = match listed {
             Err(error) if refusal(&error).is_some_and(|it| it.code == "NoSuchBucket") => bail!(
                 "there is no {bucket}, or your label does not cover it; `strongroom dataset ls s3://{}` lists the versions",
                 bucket.rsplit_once("--v").map_or(&**bucket, |(of, _)| of)
@@ -90,6 +107,25 @@ impl Version {
 
     pub(crate) fn identity(&self) -> &str {
         &self.identity
+    }
+
+    /// Its bytes and its objects. `None`: the caller may not list versions, or they are not counted yet.
+    pub(crate) async fn size(&self) -> Option<(u64, u64)> {
+        let (source, _) = self.bucket.rsplit_once("--v")?;
+        let answer = self
+            .endpoint
+            .send(&Method::GET, source, &[("dataset", "")], Bytes::new())
+            .await
+            .ok()?;
+        let all: serde_json::Value = serde_json::from_slice(&answer.body).ok()?;
+        let own = all["versions"]
+            .as_array()?
+            .iter()
+            .find(|it| it["identity"] == self.identity)?;
+        let all = |of: &str| {
+            Some(own[format!("own_{of}")].as_u64()? + own[format!("shared_{of}")].as_u64()?)
+        };
+        all("bytes").zip(all("objects"))
     }
 
     /// Up to `limit` objects and folders that begin with `prefix`, and when the request was sent.
@@ -132,10 +168,14 @@ impl Version {
             lines.push(b'\n');
         }
         let query = [("batch", ""), ("missing", "mark")];
+        let headers = [("x-strongroom-stamps", "true")];
         let (method, lines) = (Method::POST, Bytes::from(lines));
         let request = || {
             let body = (lines.clone().into(), TIMEOUT);
-            unless_silent(self.endpoint.open(&method, &self.bucket, &query, &[], body))
+            unless_silent(
+                self.endpoint
+                    .open(&method, &self.bucket, &query, &headers, body),
+            )
         };
         let response = self.ceiling.send(request).await;
         let (response, sent) = response.map_err(|error| failure(&error))?;
