@@ -33,10 +33,10 @@ def main() -> None:
     index.add_argument("shards", metavar="s3://BUCKET/PREFIX/")
     index.add_argument(
         "--kind",
-        choices=("shards", "tokens", "lines", "rows", "mds", "objects"),
+        choices=("shards", "tokens", "lines", "rows", "mds", "objects", "data-objects"),
         default="shards",
         help="the samples: members of tar shards (the default), tokens, JSON lines, "
-        "Parquet or Arrow, MosaicML's MDS, objects",
+        "Parquet or Arrow, MosaicML's MDS, objects, or objects for data_only=True",
     )
     index.add_argument("--dtype", help="of token files without a header, such as uint16")
     arguments = parser.parse_args()
@@ -59,7 +59,7 @@ def main() -> None:
 
 def _index(bucket: str, prefix: str, name: str, dtype: str | None) -> str:
     kinds: list[Kind] = [TarKind(), TokenKind(dtype), LineKind(), RowKind(), MdsKind()]
-    kinds.append(ObjectKind(prefix))
+    kinds += [ObjectKind(prefix), ObjectKind(prefix, data_only=True)]
     [kind] = (each for each in kinds if each.name == name)
     folder = Folder(Origin(bucket, None), prefix)
     head = renew_index(kind, folder)

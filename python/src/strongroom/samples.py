@@ -7,15 +7,19 @@ import hashlib
 import tempfile
 from collections.abc import Iterable, Sequence
 from functools import cached_property
+from itertools import islice
 from typing import Any, NamedTuple
 
 from strongroom.client import Client
 from strongroom.errors import ErasedError
+from strongroom.index import opening
 from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
 from strongroom.index.lookup import Index
-from strongroom.index.opening import stored_index
+from strongroom.index.opening import as_folder, stored_index
+from strongroom.index.other_files import check_objects, is_data
+from strongroom.index.patterns import WILDCARD, matching, start_of
 from strongroom.index.pins import changed_file, earlier_files, earlier_index, spread
-from strongroom.index.selection import Pattern, is_pattern
+from strongroom.index.selection import is_pattern
 from strongroom.names import Names
 from strongroom.part import Part, Ranges
 from strongroom.reads import Origin, Reads, run
@@ -37,10 +41,16 @@ class Objects(Source[Object]):
 
     Without an index, the bucket is listed once, here. `keys` names the objects instead, if you know
     them already. `into` gives the memory for each body, as for `Client.get`.
+
+    With `data_only`, the prefix is a folder, and files such as `.DS_Store` and `_SUCCESS` are left
+    out, as by all other sources.
     """
 
     _listed: tuple[str, bool] | None = None
     """Prefix or pattern, and whether an index may be used, unless the keys were named."""
+    _data_only = False
+    _is_earlier = False
+    """The pattern selects as release 0.4 did, for a run that has begun with it."""
 
     def __init__(
         self,
@@ -51,7 +61,9 @@ class Objects(Source[Object]):
         client: Client | None = None,
         into: Any = None,
         index: bool = True,
+        data_only: bool = False,
     ) -> None:
+        self._data_only = data_only
         self._origin = Origin(bucket, client, into)
         self.bucket, self.client = bucket, self._origin.client
         self._index: Index | None = None
@@ -65,13 +77,22 @@ class Objects(Source[Object]):
 
     def _list(self, prefix: str, use_stored: bool) -> None:
         origin = self._origin.plain()
-        pattern = Pattern(prefix) if is_pattern(origin, prefix) else None
-        start = pattern.start if pattern else prefix
-        kind, folder = ObjectKind(start), Folder(origin, start)
-        self._index, listing = stored_index(kind, folder, use_stored=use_stored and not pattern)
+        is_prefix = not is_pattern(origin, prefix)
+        start = prefix if is_prefix else start_of(prefix, is_earlier=self._is_earlier)
+        if is_prefix and self._data_only:
+            start = as_folder(start)
+        kind, folder = ObjectKind(start, data_only=self._data_only), Folder(origin, start)
+        self._index, listing = stored_index(kind, folder, use_stored=use_stored and is_prefix)
+        if self._index is not None:
+            listing = iter([*islice(listing, opening.PAGE), Listed(self._index.head.last, "", 1)])
+        keys: Iterable[str] = (start + each.name for each in listing if kind.is_shard(each))
+        if not is_prefix:
+            found = matching(prefix, keys, origin.address(prefix), is_earlier=self._is_earlier)
+            keys = (key for key, _ in found)
         if self._index is None:
-            keys = (start + each.name for each in listing if kind.is_shard(each))
-            self.keys = Names(filter(pattern.matches, keys) if pattern else keys)
+            keys = self.keys = Names(keys)
+        if not self._data_only:
+            check_objects(folder, keys, is_prefix=is_prefix)
 
     @property
     def address(self) -> str:
@@ -83,7 +104,15 @@ class Objects(Source[Object]):
 
     def pinned(self, pin: Any) -> Objects | None:
         count, word, identity = pin if len(pin) == 3 else (0, "", "")
-        now = self.reopened() if count > len(self) else self
+        found = self._among(self.reopened() if count > len(self) else self, count, word, identity)
+        if found is None and self._listed and WILDCARD.search(self._listed[0]):
+            earlier = copy.copy(self)
+            earlier._is_earlier = True
+            return self._among(earlier.reopened(), count, word, identity)
+        return found
+
+    @staticmethod
+    def _among(now: Objects | None, count: int, word: str, identity: str) -> Objects | None:
         if now is None or not 0 < count <= len(now):
             return None
         if now._index is not None and word:
@@ -176,9 +205,12 @@ class ObjectKind(Kind):
     name = "objects"
     description = "objects"
     suffixes = ()
+    _data_only = False
 
-    def __init__(self, prefix: str) -> None:
-        self._prefix = prefix
+    def __init__(self, prefix: str, *, data_only: bool = False) -> None:
+        self._prefix, self._data_only = prefix, data_only
+        if data_only:
+            self.name = "data-objects"
         self._end = 0
 
     @cached_property
@@ -186,6 +218,8 @@ class ObjectKind(Kind):
         return tempfile.SpooledTemporaryFile(64 << 20)
 
     def is_shard(self, listed: Listed) -> bool:
+        if self._data_only and not is_data(self._prefix.rpartition("/")[2] + listed.name):
+            return False
         # Some programs make empty objects that stand for folders.
         is_folder = not listed.size and (self._prefix + listed.name).endswith("/")
         return not is_folder and not listed.name.endswith(SUFFIX)

@@ -122,8 +122,12 @@ class Kind:
     has_checksums = False
     """Whether `identify` adds to `Identity.bytes`."""
 
+    def has_suffix(self, name: str) -> bool:
+        """Nothing else is asked of the name of a file that a program has named."""
+        return name.lower().endswith(self.suffixes)
+
     def is_shard(self, listed: Listed) -> bool:
-        return listed.name.lower().endswith(self.suffixes) and not is_hidden(listed.name)
+        return self.has_suffix(listed.name) and not is_hidden(listed.name)
 
     def shards(self, found: dict[str, Listed]) -> dict[str, Listed]:
         """The files that are read, of a folder that is named as a whole.

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import chain, islice
 
 from botocore.exceptions import ClientError
@@ -26,6 +27,7 @@ from strongroom.index.build import (
 from strongroom.index.kind import SUFFIX, Entry, Folder, Kind, Listed
 from strongroom.index.lookup import Index, read_catalog
 from strongroom.index.other_files import check_files
+from strongroom.index.patterns import WILDCARD, EarlierNames
 from strongroom.index.selection import files_of_shard, is_pattern, select
 from strongroom.outage import error_code
 from strongroom.reads import Origin, run
@@ -78,6 +80,16 @@ def reopen_index(index: Index) -> Index:
     return new
 
 
+def indexes_to_resume(index: Index, shards: int) -> Iterator[Index]:
+    """The indexes that may have the files of a run with so many shards."""
+    # Another process may have seen more files.
+    yield reopen_index(index) if shards > index.head.shards else index
+    if any(map(WILDCARD.search, index.named)):
+        named = EarlierNames(index.named)
+        with suppress(FileNotFoundError):
+            yield _selected_index(index.kind, index.folder.origin, named, index.use_stored)
+
+
 def named_index(
     kind: Kind, origin: Origin, prefix: str | Sequence[str], *, use_stored: bool
 ) -> Index | None:
@@ -92,7 +104,7 @@ def named_index(
     if not isinstance(prefix, str) or is_pattern(origin, prefix):
         return _selected_index(kind, origin, list(keys), use_stored)
     parent, slash, name = prefix.rpartition("/")
-    if kind.suffixes and kind.is_shard(Listed(name, "", 0)):
+    if kind.has_suffix(name):
         folder = Folder(origin, parent + slash)
         own = {each.name: each for each in files_of_shard(kind, folder, name)}
         # Spark names its folders like files.

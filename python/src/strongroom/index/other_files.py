@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import re
+from collections.abc import Iterable
 from itertools import islice
 
 from strongroom.index.kind import SUFFIX, Folder, Kind, Listed, is_hidden
@@ -13,7 +14,8 @@ COMPRESSED = re.compile(r"\.(gz|gzip|bz2?|xz|zstd?|lz[4o]?|lzma|br|sz|z|zip)\Z",
 COMPRESSED_TAR = re.compile(r"\.t(ar|gz|az|bz2?|b2|xz|zst|lz|z2?)\Z", re.IGNORECASE)
 NOTES = re.compile(
     r"(readme|licen[cs]e|copying|notice|citation|changelog)(\.(txt|rst|cff))?|.*\.(md|crc|md5|sha\d*)"
-    r"|(md5|sha\d+|b3)sums(\.txt)?|_success|_(started|committed)_\d+|_(common_)?metadata",
+    r"|(md5|sha\d+|b3)sums(\.txt)?|_success|_(started|committed)_\d+|_(common_)?metadata"
+    r"|thumbs\.db|desktop\.ini",
     re.IGNORECASE,
 )
 """What people and programs put beside data of any kind."""
@@ -59,6 +61,29 @@ def refuse_compressed(kind: Kind, folder: Folder, found: dict[str, Listed]) -> N
                 f"{folder.address(name)} is compressed, so no sample can be read by itself. "
                 f"Upload it decompressed as {folder.address(plain)}, or move it elsewhere"
             )
+
+
+def is_data(name: str) -> bool:
+    """Of a file that is a sample as a whole. Such a file may be a text in Markdown."""
+    return not (is_hidden(name) or NOTES.fullmatch(name.rpartition("/")[2].removesuffix(".md")))
+
+
+def check_objects(folder: Folder, keys: Iterable[str], *, is_prefix: bool) -> None:
+    """Names what `Objects` reads although other sources would not."""
+    origin, start = folder
+    parent = start.rfind("/") + 1
+    may_have_siblings = is_prefix and parent < len(start)
+    is_folder, sibling, note = False, "", ""
+    for key in keys:
+        is_inside = may_have_siblings and key.startswith("/", len(start))
+        is_folder |= is_inside
+        sibling = sibling or ("" if is_inside else key)
+        note = note or ("" if is_data(key[len(start) if is_inside else parent :]) else key)
+    text = "%s is read as a sample, although it %s. To leave such files out, pass data_only=True"
+    if is_folder and sibling:
+        _log.warning(text, origin.address(sibling), f"is outside the folder {start}/")
+    if note:
+        _log.warning(text, origin.address(note), "does not look like data")
 
 
 def _warn_of_splits(folder: Folder, shards: dict[str, Listed]) -> None:

@@ -1,14 +1,7 @@
-"""Files that a program names: by a list of keys, by patterns, or by both.
-
-*        any characters but `/`            **/      any folders, or none
-?        one character but `/`             [a-c]    one of these; [!a-c]: none of them
-{a,b}    one of these words                {07..12} one of these numbers, with as many digits
-"""
+"""Files that a program names: by a list of keys, by patterns, or by both."""
 
 from __future__ import annotations
 
-import logging
-import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
@@ -17,63 +10,15 @@ from os.path import commonprefix
 from botocore.exceptions import ClientError
 
 from strongroom.index.build import listed
-from strongroom.index.kind import Folder, Kind, Listed, table_name
+from strongroom.index.kind import SUFFIX, Folder, Kind, Listed, is_hidden, table_name
 from strongroom.index.other_files import check_files
+from strongroom.index.patterns import WILDCARD, EarlierNames, Word, matching, start_of
 from strongroom.outage import error_code, status
 from strongroom.reads import Origin
 
-WILDCARD = re.compile(r"\*\*/|\*+|\?|\[!?[^\]/]+\]|\{\d+\.\.\d+\}|\{[^{}]*,[^{}]*\}")
 LISTED_FROM = 8
 """With so many named files in a folder, one listing of it is cheaper than one for each file."""
 FIRST_PAGE = 1000
-
-_log = logging.getLogger(__name__)
-
-
-class Pattern:
-    def __init__(self, text: str) -> None:
-        self.start = WILDCARD.split(text, maxsplit=1)[0]
-        """What every matching key begins with."""
-        self._choices: list[range | list[str]] = []
-        """What each pair of braces allows."""
-        literals = map(re.escape, WILDCARD.split(text))
-        wildcards = [*map(self._expression, WILDCARD.findall(text)), ""]
-        parts = chain.from_iterable(zip(literals, wildcards, strict=True))
-        try:
-            self._whole = re.compile("".join(parts), re.DOTALL)
-        except re.error as error:
-            raise ValueError(f"{text!r} is no pattern: {error.msg}") from None
-
-    def matches(self, key: str) -> bool:
-        found = self._whole.fullmatch(key)
-        return found is not None and all(
-            isinstance(allowed, list) or int(chosen) in allowed
-            for chosen, allowed in zip(found.groups(), self._choices, strict=True)
-        )
-
-    def unused_choice(self, keys: Iterable[str]) -> int | str | None:
-        """A word or number in braces that none of these matching keys has."""
-        groups = [found.groups() for key in keys if (found := self._whole.fullmatch(key))]
-        for at, allowed in enumerate(self._choices):
-            used = {it[at] if isinstance(allowed, list) else int(it[at]) for it in groups}
-            choices: Iterable[int | str] = allowed
-            if (unused := next((it for it in choices if it not in used), None)) is not None:
-                return unused
-        return None
-
-    def _expression(self, wildcard: str) -> str:
-        inner = wildcard[1:-1]
-        if wildcard[0] == "[":
-            letters = re.escape(inner.removeprefix("!")).replace(r"\-", "-")
-            return f"[^/{letters}]" if inner[0] == "!" else f"[{letters}]"
-        if wildcard[0] == "{" and "," in inner:
-            self._choices.append(inner.split(","))
-            return f"({'|'.join(map(re.escape, inner.split(',')))})"
-        if wildcard[0] == "{":
-            first, last = inner.split("..")
-            self._choices.append(range(int(first), int(last) + 1))
-            return f"([0-9]{{{len(first)},{max(len(first), len(last))}}})"
-        return {"**/": "(?:.*/)?", "*": "[^/]*", "?": "[^/]"}.get(wildcard, ".*")
 
 
 def is_pattern(origin: Origin, prefix: str) -> bool:
@@ -96,12 +41,13 @@ def select(
     keys = [each.removeprefix(origin.address("")) for each in wanted]
     if not keys:
         raise ValueError("the list of files is empty")
-    common = commonprefix([Pattern(key).start if WILDCARD.search(key) else key for key in keys])
+    is_earlier = isinstance(wanted, EarlierNames)
+    common = commonprefix([start_of(key, is_earlier=is_earlier) for key in keys])
     folder = Folder(origin, common[: common.rfind("/") + 1])
     names = [key[len(folder.prefix) :] for key in keys]
     by_parent = defaultdict(list)
     for name in names:
-        start = WILDCARD.split(name, maxsplit=1)[0]
+        start = start_of(name)
         by_parent[start[: start.rfind("/") + 1]].append(name)
     found: dict[str, Listed] = {}
     chosen: dict[str, Listed] = {}
@@ -109,7 +55,7 @@ def select(
         near = {each.name: each for each in _near(kind, folder, parent, own)}
         found |= near
         for name in own:
-            chosen |= _matching(kind, folder, name, near)
+            chosen |= _matching(kind, folder, name, near, is_earlier)
         if any(name not in near for name in own):
             below = Folder(origin, folder.prefix + parent)
             inside = (each._replace(name=each.name[len(parent) :]) for each in near.values())
@@ -162,29 +108,41 @@ def _near(kind: Kind, folder: Folder, parent: str, names: list[str]) -> Iterable
                 raise
             return one_by_one
     # The top of a bucket may have many other data sets.
-    start = commonprefix([WILDCARD.split(name, maxsplit=1)[0] for name in names])
+    start = commonprefix([start_of(name) for name in names])
     return chain(islice(below(""), FIRST_PAGE), below(start), below("_" + start))
 
 
-def _matching(kind: Kind, folder: Folder, name: str, near: dict[str, Listed]) -> dict[str, Listed]:
+def _matching(
+    kind: Kind, folder: Folder, name: str, near: dict[str, Listed], is_earlier: bool
+) -> dict[str, Listed]:
     if name in near:
-        if not kind.is_shard(near[name]):
+        if not kind.has_suffix(name):
             raise ValueError(
                 f"{folder.address(name)} is named, but only {kind.description} are read"
             )
         return {name: near[name]}
     if not WILDCARD.search(name):
         raise FileNotFoundError(f"{folder.address(name)} is named, and is no file")
-    pattern = Pattern(name)
-    matching = {key: each for key, each in near.items() if pattern.matches(key)}
+    keys = (key for key in near if not key.endswith(SUFFIX))
+    words = dict(matching(name, keys, folder.address(name), is_earlier=is_earlier))
+    found = {key: near[key] for key in words}
     # Without an ending, a pattern means the files that the kind would take from a folder.
-    has_ending = name.lower().endswith(kind.suffixes)
-    shards = kind.shards(matching)
-    if has_ending:
-        shards = {key: each for key, each in matching.items() if kind.is_shard(each)}
+    shards = kind.shards(found)
+    if kind.has_suffix(name):
+        shards = {key: each for key, each in found.items() if kind.is_shard(each)}
+    for key, each in found.items():
+        if any(_asks_for(kind, word, each) for word in words[key]):
+            shards[key] = each
     if not shards:
         raise FileNotFoundError(f"{folder.address(name)} matches no {kind.description}")
-    if (unused := pattern.unused_choice(shards)) is not None:
-        _log.warning("%s matches no file with %s", folder.address(name), unused)
-    check_files(kind, folder, matching, shards)
+    check_files(kind, folder, found, shards)
     return shards
+
+
+def _asks_for(kind: Kind, word: Word, file: Listed) -> bool:
+    """What a pattern spells out is no reason to leave a file out."""
+    if word.is_literal:
+        return kind.has_suffix(file.name)
+    if is_hidden(word.text):
+        return kind.is_shard(file._replace(name=file.name.rpartition("/")[2].lstrip(".")))
+    return kind.has_suffix(word.text) and kind.is_shard(file)

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Any, TypeVar
 
 from strongroom.index.lookup import Index
-from strongroom.index.opening import reopen_index
+from strongroom.index.opening import indexes_to_resume, reopen_index
 from strongroom.index.pins import added_units, earlier_index, marks_of
 from strongroom.part import Part, Ranges
 from strongroom.source import Source, short_digest
@@ -49,11 +49,12 @@ class IndexedSource(Source[S]):
         if len(pin) != 3:
             return None
         shards, word, identity = pin
-        # Another process may have seen more files.
-        index = reopen_index(self._index) if shards > self._index.head.shards else self._index
-        found = earlier_index(index, shards, word)
-        source = None if found is None else self._with_index(found)
-        return source if source and short_digest(source._order_identity()) == identity else None
+        for index in indexes_to_resume(self._index, shards):
+            found = earlier_index(index, shards, word)
+            source = None if found is None else self._with_index(found)
+            if source and short_digest(source._order_identity()) == identity:
+                return source
+        return None
 
     def reopened(self) -> IndexedSource[S] | None:
         return self._with_index(reopen_index(self._index))

@@ -1,0 +1,212 @@
+"""Which keys a pattern selects: the files that bash selects with `globstar`. No I/O.
+
+*        any characters but `/`            **/      any folders, or none
+?        one character but `/`             [a-c]    one of these; [!a-c]: none of them
+{a,b*}   one of these patterns             {07..12} one of these numbers
+
+No wildcard matches the dot at the beginning of a name.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import pairwise
+from typing import NamedTuple
+
+WILDCARD = re.compile(r"\\?[*?]|\\?\[[^/]+\]|\\?\{.*(?:,|\.\.).*\}")
+EARLIER_WILDCARD = re.compile(r"(\*\*/|\*+|\?|\[!?[^\]/]+\]|\{\d+\.\.\d+\}|\{[^{}]*,[^{}]*\})")
+NUMBERS = re.compile(r"\{(\d+)\.\.(\d+)\}")
+SEQUENCE = re.compile(r"\{(\d+\.\.\d+|[a-z]\.\.[a-z]|[A-Z]\.\.[A-Z])(?:\.\.-?(\d+))?\}")
+TOKEN = re.compile(
+    r"\\.|(?<![^/])\*\*(?:/|\Z)|\*+|\{\d+\.\.\d+\}"
+    r"|\[(?:[!^]|(?![!^]))(?:\[:\w+:\]|\\.|[^/])(?:\[:\w+:\]|\\.|[^\]/])*\]|.",
+    re.DOTALL,
+)
+CLASSES = {"digit": "0-9", "lower": "a-z", "upper": "A-Z", "alpha": "a-zA-Z", "alnum": "a-zA-Z0-9"}
+CLASSES |= {"xdigit": "0-9a-fA-F", "space": r"\s", "blank": r" \t", "punct": r"!-/:-@\[-`{-~"}
+NO_FIRST_DOT = r"(?!(?<![^/])\.)"
+FOLDERS = r"(?:(?!\.)[^/]*/)*"
+
+_log = logging.getLogger(__name__)
+
+
+class EarlierNames(list[str]):
+    """Keys and patterns that select as release 0.4 did, for a run that has begun with it."""
+
+
+class Word(NamedTuple):
+    """A pattern after its braces were expanded. Ranges of numbers stay: they may be long."""
+
+    text: str
+    choices: tuple[str, ...]
+    """What it has taken from the braces."""
+    expression: re.Pattern[str]
+    ranges: list[range]
+    """One for each group of the expression."""
+
+    @property
+    def is_literal(self) -> bool:
+        return not WILDCARD.search(NUMBERS.sub("", self.text))
+
+
+def start_of(pattern: str, *, is_earlier: bool = False) -> str:
+    """What every matching key begins with."""
+    if is_earlier:
+        return EARLIER_WILDCARD.split(pattern, maxsplit=1)[0]
+    start, *rest = WILDCARD.split(pattern, maxsplit=1)
+    return start.partition("\\")[0] if rest else start
+
+
+def matching(
+    pattern: str, keys: Iterable[str], address: str, *, is_earlier: bool = False
+) -> Iterator[tuple[str, list[Word]]]:
+    """The selected keys, each with the words that match it. A key has no words if the rules of
+    release 0.4 have selected it. `address` names the pattern in warnings.
+    """
+    earlier = _EarlierPattern(pattern)
+    if is_earlier:
+        yield from ((key, []) for key in keys if earlier.matches(key))
+        return
+    try:
+        words = [_word(*each) for each in _expanded(pattern)]
+    except re.error as error:
+        raise ValueError(f"{pattern!r} is no pattern: {error.msg}") from None
+    used: dict[range | None, set[int | str]] = defaultdict(set)
+    dropped = []
+    for key in keys:
+        found = [(word, match) for word in words if (match := word.expression.fullmatch(key))]
+        for word, match in found:
+            used[None].update(word.choices)
+            for numbers, number in zip(word.ranges, match.groups(), strict=True):
+                used[numbers].add(int(number))
+        if found:
+            yield key, [word for word, _ in found]
+        elif earlier.matches(key) and "/." not in "/" + key[len(start_of(pattern)) :]:
+            dropped.append(key)
+    if dropped and not used:
+        _log.warning("%s matches no file in a shell. It selects as in release 0.4", address)
+        yield from ((key, []) for key in dropped)
+    elif dropped:
+        text = "%s selects as a shell does. Release 0.4 also took %d other files, such as %s"
+        _log.warning(text, address, len(dropped), dropped[0])
+    if used and (unused := next(_unused(words, used), None)) is not None:
+        _log.warning("%s matches no file with %s", address, unused)
+
+
+def _unused(words: list[Word], used: dict[range | None, set[int | str]]) -> Iterator[int | str]:
+    for word in words:
+        yield from (choice for choice in word.choices if choice not in used[None])
+        yield from (it for numbers in word.ranges for it in numbers if it not in used[numbers])
+
+
+def _expanded(text: str, choices: tuple[str, ...] = ()) -> Iterator[tuple[str, tuple[str, ...]]]:
+    opened: list[list[int]] = []
+    for mark in re.finditer(r"\\.|[{,}]", text):
+        if mark[0] == "{":
+            opened.append([mark.start()])
+        elif mark[0] == "," and opened:
+            opened[-1].append(mark.start())
+        elif mark[0] == "}" and opened:
+            cuts = [*opened.pop(), mark.start()]
+            parts = [text[begin + 1 : end] for begin, end in pairwise(cuts)]
+            if parts := parts if len(parts) > 1 else _sequence(text[cuts[0] : mark.end()]):
+                for part in parts:
+                    whole = text[: cuts[0]] + part + text[mark.end() :]
+                    yield from _expanded(whole, (*choices, part))
+                return
+    yield text, choices
+
+
+def _sequence(braces: str) -> list[str]:
+    """Of letters, or of numbers with a step."""
+    if NUMBERS.fullmatch(braces) or not (found := SEQUENCE.fullmatch(braces)):
+        return []
+    ends, step = found[1].split(".."), int(found[2] or 1) or 1
+    first, last = (int(end) if end.isdigit() else ord(end) for end in ends)
+    values = range(first, last + 1, step) if first <= last else range(first, last - 1, -step)
+    return [str(it).zfill(_width(*ends)) if ends[0].isdigit() else chr(it) for it in values]
+
+
+def _width(*ends: str) -> int:
+    return max(map(len, ends)) if any(end != str(int(end)) for end in ends) else 1
+
+
+def _word(text: str, choices: tuple[str, ...]) -> Word:
+    expression, ranges = "", []
+    for found in TOKEN.finditer(text):
+        token = found[0]
+        if numbers := NUMBERS.fullmatch(token):
+            first, last = sorted(map(int, numbers.groups()))
+            ranges.append(range(first, last + 1))
+            expression += _numbers(first, last, _width(*numbers.groups()))
+        elif token == "**/":
+            expression += FOLDERS
+        elif token[0] == "*":
+            is_deep = found.end() == len(text) and text.rpartition("/")[2] == "**"
+            expression += (FOLDERS if is_deep else "") + NO_FIRST_DOT + "[^/]*"
+        elif token == "?":
+            expression += NO_FIRST_DOT + "[^/]"
+        elif token[0] == "[" and token != "[":
+            expression += NO_FIRST_DOT + _brackets(token[1:-1])
+        else:
+            expression += re.escape(token[-1])
+    return Word(text, choices, re.compile(expression), ranges)
+
+
+def _numbers(first: int, last: int, width: int) -> str:
+    """An expression of blocks such as `12[0-9]{2}`, the highest first."""
+    blocks = []
+    while first <= last:
+        digits, free = str(first).zfill(width), 0
+        while free + 1 < len(digits) and not first % (size := 10 ** (free + 1)):
+            if first + size - 1 > last:
+                break
+            free += 1
+        blocks.append(f"{digits[: len(digits) - free]}[0-9]{{{free}}}")
+        first += 10**free
+    return f"({'|'.join(reversed(blocks))})"
+
+
+def _brackets(inner: str) -> str:
+    negation = "^" if inner[0] in "!^" else ""
+    letters = ""
+    for name, first, last in re.findall(r"\[:(\w+):\]|\\?(.)(?:-\\?(.))?", inner[len(negation) :]):
+        if name and name not in CLASSES:
+            raise re.error(f"[:{name}:] is not supported")
+        letters += CLASSES[name] if name else f"{re.escape(first)}-{re.escape(last or first)}"
+    return f"(?!/)[{negation}{letters}]"
+
+
+class _EarlierPattern:
+    """The rules of release 0.4. Saved states depend on them, so they must stay as they are."""
+
+    def __init__(self, text: str) -> None:
+        self._ranges: list[range] = []
+        self._whole = re.compile("(?!)")
+        parts = enumerate(EARLIER_WILDCARD.split(text))
+        whole = "".join(self._expression(it) if at % 2 else re.escape(it) for at, it in parts)
+        with suppress(re.error):
+            self._whole = re.compile(whole, re.DOTALL)
+
+    def matches(self, key: str) -> bool:
+        found = self._whole.fullmatch(key)
+        return found is not None and all(
+            int(it) in allowed for it, allowed in zip(found.groups(), self._ranges, strict=True)
+        )
+
+    def _expression(self, wildcard: str) -> str:
+        inner = wildcard[1:-1]
+        if wildcard[0] == "[":
+            letters = re.escape(inner.removeprefix("!")).replace(r"\-", "-")
+            return f"[^/{letters}]" if inner[0] == "!" else f"[{letters}]"
+        if wildcard[0] == "{" and "," in inner:
+            return f"(?:{'|'.join(map(re.escape, inner.split(',')))})"
+        if wildcard[0] == "{":
+            first, last = inner.split("..")
+            self._ranges.append(range(int(first), int(last) + 1))
+            return f"([0-9]{{{len(first)},{max(len(first), len(last))}}})"
+        return {"**/": "(?:.*/)?", "*": "[^/]*", "?": "[^/]"}.get(wildcard, ".*")
