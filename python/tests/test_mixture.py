@@ -12,6 +12,7 @@ from strongroom import Lines, Mixture, Objects
 from strongroom.cursor import Place
 from strongroom.epoch import Plan, read_epoch
 from strongroom.share import Share
+from strongroom.source import Ordering
 
 
 class Named:
@@ -99,3 +100,20 @@ def test_a_subclass_keeps_its_own_read(store):
 
     store.put("corpus", "a", b"")
     assert epoch_of(Keys("corpus"), 0) == epoch_of(Mixture([(Keys("corpus"), 1)]), 0) == ["a"]
+
+
+@pytest.mark.parametrize("order", [1, 2])
+def test_a_source_that_would_repeat_early_is_named(store, order):
+    store.put("corpus", "a/0.jsonl", b"1\n2")
+    store.put("corpus", "b/0.jsonl", b"3\n4")
+    a, b, again = (Lines("corpus", name) for name in ("a/", "b/", "a/*.jsonl"))
+
+    def warns(*sources):
+        mixture = Mixture([(each, 1) for each in sources]).in_order(Ordering(order))
+        return "named twice" in (mixture.poor_order(Ordering(order)) or "")
+
+    assert warns(a, a) == (order == 1)
+    assert warns(a, again)
+    assert warns(a, Mixture([(b, 1), (Mixture([(a, 1)]), 1)]))
+    assert not warns(a, Mixture([(b, 1), (a, 0)]))
+    assert not warns(*a.split(1))

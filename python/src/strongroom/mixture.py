@@ -9,7 +9,7 @@ from __future__ import annotations
 import copy
 import hashlib
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from functools import cache, cached_property, lru_cache
 from typing import Any, NoReturn, TypeAlias
@@ -125,6 +125,16 @@ class Mixture(Source[Any]):
     def poor_order(self, ordering: Ordering) -> str | None:
         if ordering.version == 1 and len(_members(self.sources)) < len(self.sources):
             return "a source that is named twice repeats samples early: pass order=2"
+        seen: set[object] = set()
+        for source in self._leaves():
+            # The same files may have two addresses, such as a folder and a pattern.
+            files = next(iter(contents_of(source)), "") or address_of(source)
+            if (same := (files, source.fingerprint) if files else id(source)) in seen:
+                return (
+                    f"{address_of(source) or 'a source'} is named twice, and repeats samples "
+                    "early: name it once, with the sum of its shares"
+                )
+            seen.add(same)
         period = math.gcd(sum(self.weights), ordering.batch_size * ordering.readers)
         if ordering.version == 1 and ordering.readers > 1 and period > ordering.batch_size:
             return "with these weights, some ranks get more of a source than others: pass order=2"
@@ -182,6 +192,13 @@ class Mixture(Source[Any]):
             sample if isinstance(sample, Undecodable) else (draw.source, sample)
             for draw, sample in zip(draws, samples, strict=True)
         ]
+
+    def _leaves(self) -> Iterator[Samples[Any]]:
+        """The sources that count their samples separately, also those of nested mixtures."""
+        for member in _members(self.sources):
+            if any(stage.weights[each] for stage in self._stages for each in member):
+                source = self.sources[member[0]]
+                yield from source._leaves() if isinstance(source, Mixture) else [source]
 
     def _arrange(
         self, sources: list[Samples[Any]], version: int, members: list[list[int]] | None = None
