@@ -18,6 +18,7 @@ from s3fs import S3FileSystem
 from strongroom.addresses import Addresses, store_endpoints
 from strongroom.credentials import AsyncRenewed, Lookup
 from strongroom.gateways.aio import GatewaySession, Spreading
+from strongroom.index.kind import SUFFIX
 
 
 class StrongroomFileSystem(S3FileSystem):
@@ -42,6 +43,14 @@ class StrongroomFileSystem(S3FileSystem):
             if len(store_endpoints(session, given)) > 1:
                 raise ValueError("your own session takes one endpoint: pass it as endpoint_url")
         self._aio_session = session
+
+    async def _glob(self, path: str, **options: Any) -> Any:
+        """`datasets` would take `_0.jsonl.srindex` for data. Whole folders are still listed,
+        copied and removed with their index.
+        """
+        found = await super()._glob(path, **options)
+        names = [name for name in found if path.endswith(SUFFIX) or not name.endswith(SUFFIX)]
+        return {name: found[name] for name in names} if isinstance(found, dict) else names
 
 
 def _with_own_session(config: Any) -> Any:

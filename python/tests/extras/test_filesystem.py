@@ -7,6 +7,7 @@ import pandas
 import pyarrow.dataset
 import pytest
 from datasets import load_dataset
+from indexing import index
 
 
 @pytest.fixture
@@ -41,3 +42,14 @@ def test_hugging_face_datasets_reads_tables(table: str, tmp_path: object) -> Non
             cache_dir=str(tmp_path),
         )
         assert [row["text"] for row in found] == ["one", "two"]
+
+
+def test_patterns_skip_the_index_and_a_removal_does_not(bucket: str, tmp_path: object) -> None:
+    files, folder = fsspec.filesystem("strongroom"), f"strongroom://{bucket}/lines"
+    files.pipe(f"{folder}/0.jsonl", b'{"text": "one"}\n')
+    index(f"s3://{bucket}/lines/", "lines")
+    found = load_dataset("json", data_files=f"{folder}/*", split="train", cache_dir=str(tmp_path))
+    assert list(found) == [{"text": "one"}]
+    assert len(files.glob(f"{folder}/*.srindex")) == 2
+    files.rm(folder, recursive=True)
+    assert not files.find(bucket)
