@@ -14,8 +14,10 @@ import transformers
 from accelerate import Accelerator
 from accelerate.state import AcceleratorState, GradientState
 from counting import LENGTH, Numbers, flat, numbers, order
+from fake import Store
 
-from strongroom.torch import DataLoader, MapDataset
+from strongroom import Lines
+from strongroom.torch import DataLoader, MapDataset, StreamingDataset
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
@@ -163,3 +165,34 @@ def test_trainer_takes_a_map_dataset_and_no_streaming_one(tmp_path: Path) -> Non
     assert sorted(model.read) == sorted(order(0, 1, 2))
     with pytest.raises(TypeError, match="get_train_dataloader"):
         transformers.Trainer(model, settings, train_dataset=numbers(transform=as_input)).train()
+
+
+def test_trainer_keeps_its_files_when_others_are_added(store: Store, tmp_path: Path) -> None:
+    def run(step: int, **options: Any) -> list[int]:
+        class Trainer(transformers.Trainer):
+            def get_train_dataloader(self) -> DataLoader:
+                return DataLoader(StreamingDataset(Lines("corpus"), 2, as_input, **options))
+
+        model, start = Model(), str(tmp_path / "0" / f"checkpoint-{step}")
+        Trainer(model, arguments(tmp_path / str(step), max_steps=9)).train(start if step else None)
+        return model.read
+
+    store.put("corpus", "0.jsonl", b"0\n1\n2\n3\n4\n5")
+    whole = run(0)
+    store.put("corpus", "1.jsonl", b"6\n7\n8\n9\n10\n11")
+    for step in (1, 3, 4):
+        assert run(step) == whole[2 * step :]
+    assert sorted(whole[:2] + run(1, new_files_at_resume=True)[:10]) == list(range(12))
+    with pytest.raises(ValueError, match="had 6 samples and now has 12"):
+        run(4, new_files_at_resume=True)
+
+
+def test_trainer_refuses_an_address_that_it_takes_for_a_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    address, dataset = Path("strongroom://plain/a"), MapDataset(Numbers(), as_input)
+    with pytest.raises(ValueError, match="strongroom.huggingface.Trainer"):
+        train(address, 4, 1)
+    with pytest.raises(ValueError, match="strongroom.huggingface.Trainer"):
+        transformers.Trainer(Model(), arguments(address), train_dataset=dataset).train()

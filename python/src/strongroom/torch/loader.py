@@ -76,7 +76,7 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
         if call := call_of("transformers", "set_initial_training_values"):
             from strongroom.torch import with_trainer
 
-            with_trainer.attach(call.f_locals["self"])
+            with_trainer.attach(call.f_locals["self"], self)
         length: int = super().__len__()
         return length
 

@@ -8,6 +8,7 @@ from typing import Any, Generic, TypeVar
 import torch.utils.data
 
 from strongroom.samples import Samples
+from strongroom.torch.callers import call_of
 from strongroom.torch.decoding import transformed
 from strongroom.torch.reading import as_it_is
 
@@ -25,6 +26,10 @@ class MapDataset(torch.utils.data.Dataset[T], Generic[T]):
         self.transform = transform or as_it_is
 
     def __len__(self) -> int:
+        if call := call_of("transformers", "set_initial_training_values"):
+            from strongroom.torch import with_trainer
+
+            with_trainer.check_output(call.f_locals["self"])
         return len(self.samples)
 
     def __getitem__(self, index: int) -> T:
