@@ -10,6 +10,7 @@ strongroom.MDS          samples of MosaicML's shards
 strongroom.Mixture      samples of several data sets, by weight
 strongroom.torch        data sets for PyTorch
 strongroom.checkpoint   checkpoints of torch.distributed.checkpoint
+strongroom.huggingface  Hugging Face's Trainer and models, saved to the store
 strongroom.filesystem   strongroom:// for fsspec
 """
 

@@ -62,7 +62,7 @@ def clean_up(
             unnecessary = set(superseded)
             if keep is not None:
                 unnecessary |= sweep.expire(keep, long_ago)
-            _delete(client, sweep.unnamed(unnecessary))
+            delete(client, sweep.unnamed(unnecessary))
     if keep is not None:
         with _warning(saved, UPLOADS_STAY):
             _abort_uploads(client, saved.place, long_ago)
@@ -184,7 +184,7 @@ def _withdraw(client: Client, checkpoint: Checkpoint, listed: Stored | None) -> 
     return True
 
 
-def _delete(client: Client, files: list[Location]) -> None:
+def delete(client: Client, files: list[Location]) -> None:
     refused = []
     for begin in range(0, len(files), KEYS_OF_A_REQUEST):
         objects = [{"Key": file.key} for file in files[begin : begin + KEYS_OF_A_REQUEST]]

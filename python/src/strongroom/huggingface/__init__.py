@@ -1,0 +1,31 @@
+"""Hugging Face's models and checkpoints in an S3 store, in their own layout.
+
+Hugging Face reads and writes only local folders. So each save and load passes through a folder in
+memory.
+
+    scratch      folders in memory
+    folder       a stored folder that changes as a whole or not at all
+    pretrained   saves and loads one model
+    preemption   lets a rank and its workers survive SIGTERM
+    trainer      `Trainer` with its checkpoints in the store
+
+Only `trainer` imports Transformers.
+"""
+
+from __future__ import annotations
+
+import importlib
+from typing import TYPE_CHECKING, Any
+
+from strongroom.huggingface.pretrained import from_pretrained, save_pretrained
+
+if TYPE_CHECKING:
+    from strongroom.huggingface.trainer import Trainer
+
+__all__ = ["Trainer", "from_pretrained", "save_pretrained"]
+
+
+def __getattr__(name: str) -> Any:
+    if name == "Trainer":
+        return importlib.import_module(f"{__name__}.trainer").Trainer
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

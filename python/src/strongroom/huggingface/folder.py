@@ -1,0 +1,200 @@
+"""A stored folder with plain names that changes as a whole or not at all.
+
+Its manifest says for each saved name which object has its bytes, or that the name does not count.
+Other objects count as they are, so an imported folder needs no manifest.
+
+    new files       manifest hides them          --> upload --> manifest names them
+    replaced files  upload copies, manifest names those --> upload --> manifest names them
+
+Other programs ignore the manifest. For them, the files in `OPENED_FIRST` are removed first and
+written last, so that they cannot open a half-written model. This module needs no PyTorch.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import uuid
+from collections.abc import Callable, Collection, Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Protocol, TypeAlias, TypeVar
+
+from botocore.exceptions import ClientError
+
+from strongroom.batch import Item
+from strongroom.checkpoint import REQUEST_BYTES, REQUESTS
+from strongroom.checkpoint.cleanup import delete
+from strongroom.checkpoint.location import Location
+from strongroom.client import Client
+from strongroom.crc import crc32
+from strongroom.errors import DamagedCheckpointError
+from strongroom.outage import status
+from strongroom.upload import PART_BYTES, Upload
+
+T = TypeVar("T")
+Files: TypeAlias = dict[str, Any]
+"""By name: `[object, CRC-32]`, or `None` for a name that does not count."""
+
+MANIFEST = ".strongroom/manifest.json"
+OWN = ".strongroom/"
+CHECKPOINT = re.compile(r"checkpoint-(\d+)/")
+OPENED_FIRST = {"config.json", "adapter_config.json", "model_index.json", "trainer_state.json"}
+WEIGHTS = re.compile(r"(?:pytorch_)?(.*model)(-\d+-of-\d+)?\.(safetensors|bin)(\.index\.json)?")
+
+
+class Ranks(Protocol):
+    rank: int
+
+    def each(self, task: Callable[[], T]) -> list[T]:
+        """Runs a task on every rank. All ranks get all results, or all ranks fail."""
+
+    def first(self, task: Callable[[], T]) -> T:
+        found: list[Any] = self.each(lambda: None if self.rank else task())
+        result: T = found[0]
+        return result
+
+
+class Alone(Ranks):
+    rank = 0
+
+    def each(self, task: Callable[[], T]) -> list[T]:
+        return [task()]
+
+
+class StoredFolder:
+    """As it was when this object was made. The checkpoints inside it are no part of it."""
+
+    def __init__(self, client: Client, place: Location) -> None:
+        client.expect_store()
+        self._client, self.place = client, place
+        self._listed = {
+            name: each
+            for each in client.listing(place.bucket, place.prefix)
+            if not CHECKPOINT.match(name := each["Key"][len(place.prefix) :])
+            and {"", ".", ".."}.isdisjoint(name.split("/"))
+        }
+        self._manifest: Files = {}
+        self._tag = self._listed.get(MANIFEST, {}).get("ETag")
+        if self._tag:
+            [content] = client.get(place.bucket, [self._item(MANIFEST)])
+            self._manifest = json.loads(content)["files"]
+        plain: Files = {name: [name, None] for name in self._listed if OWN not in name}
+        self.files = {name: it for name, it in (plain | self._manifest).items() if it}
+        self.lacking = [name for name, it in self.files.items() if it[0] not in self._listed]
+        self.has_manifest = bool(self._tag)
+
+    def download(self, local: Path, names: Iterable[str]) -> None:
+        for name in names:
+            stored, wanted = self.files[name]
+            if name in self.lacking or not (local / name).resolve().is_relative_to(local):
+                raise self._damaged(name, "is missing")
+            size, crc = self._listed[stored]["Size"], 0
+            spans = ((at, min(REQUEST_BYTES, size - at)) for at in range(0, size, REQUEST_BYTES))
+            items = [self._item(stored, span) for span in spans]
+            (local / name).parent.mkdir(parents=True, exist_ok=True)
+            with (local / name).open("wb") as file:
+                for piece in self._client.stream(self.place.bucket, items, read_ahead=REQUESTS):
+                    crc = crc32(piece, crc)
+                    file.write(piece)
+            if wanted not in (None, crc):
+                raise self._damaged(name, "has changed since it was saved")
+
+    def remove(self) -> None:
+        self._publish(dict.fromkeys([*self._manifest, *self.files]))
+        self._delete(OPENED_FIRST.intersection(self._listed))
+        self._delete(self._listed.keys() - {MANIFEST})
+        self._delete([MANIFEST])
+
+    def outdated_by(self, names: Collection[str]) -> set[str]:
+        """These names, and weights in another number of shards, which would be loaded instead."""
+        models = {found[1] for found in map(WEIGHTS.fullmatch, names) if found}
+        weights = map(WEIGHTS.fullmatch, self.files)
+        return {*names, *(found[0] for found in weights if found and found[1] in models)}
+
+    def begin(self, names: Collection[str], copies: Files) -> None:
+        self._publish(dict.fromkeys(self.outdated_by(names)) | copies)
+        self._delete(OPENED_FIRST.intersection(names, self._listed))
+        hidden = {name for name, it in self._manifest.items() if not it}
+        self._delete(hidden.intersection(self._listed))
+
+    def finish(self, files: Files) -> None:
+        own = {*self._listed, *(it[0] for it in self._manifest.values() if it)}
+        self._manifest = {name: it for name, it in self._manifest.items() if it}
+        self._publish(files)
+        own -= {MANIFEST, *(stored for stored, _ in self._manifest.values())}
+        # The save is complete. The next one tries again.
+        with suppress(ClientError):
+            self._delete(name for name in own if name.startswith(OWN))
+
+    def _publish(self, changes: Files) -> None:
+        self._manifest |= changes
+        file = self.place / MANIFEST
+        content = json.dumps({"id": uuid.uuid4().hex, "files": self._manifest}).encode()
+        condition = {"IfMatch": self._tag} if self._tag else {"IfNoneMatch": "*"}
+        try:
+            self._client.call("put_object", **file.request, Body=content, **condition)
+        except ClientError as error:
+            # If an answer was lost, the request was repeated and found its own effect.
+            if status(error) not in (404, 409, 412):
+                raise
+        self._tag = self._client.call("head_object", **file.request)["ETag"]
+        if self._client.get(file.bucket, [file.key]) != [content]:
+            raise FileExistsError(f"{self.place}: somebody else is saving there at the same time")
+
+    def _item(self, name: str, span: tuple[int, int] | None = None) -> Item:
+        etag = self._listed[name]["ETag"].strip('"')
+        return Item(self.place.prefix + name, range=span, etag=etag)
+
+    def _delete(self, names: Iterable[str]) -> None:
+        delete(self._client, [self.place / name for name in names])
+
+    def _damaged(self, name: str, fault: str) -> DamagedCheckpointError:
+        return DamagedCheckpointError(
+            f"{self.place / name} {fault}. If you have changed the folder on purpose, delete "
+            f"{self.place / MANIFEST}"
+        )
+
+
+def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
+    """Stores the files of each rank's folder. Stored files with other names stay."""
+    found = ranks.each(
+        lambda: [str(it.relative_to(local)) for it in local.rglob("*") if it.is_file()]
+    )
+    owners = {name: rank for rank, names in reversed(list(enumerate(found))) for name in names}
+    if not owners:
+        raise FileNotFoundError(f"{place} is not saved: no file was written")
+    folder: StoredFolder
+
+    def replaces() -> bool:
+        nonlocal folder
+        folder = StoredFolder(client, place)
+        return not folder.outdated_by(owners).isdisjoint(folder.files)
+
+    def upload(names: Iterable[str], prefix: str = "") -> Files:
+        own = {name: prefix + name for name in names if owners[name] == ranks.rank}
+        parts = ranks.each(
+            lambda: {
+                name: [to, _upload(client, local / name, place / to)] for name, to in own.items()
+            }
+        )
+        return {name: it for part in parts for name, it in part.items()}
+
+    copies = upload(owners, f"{OWN}{uuid.uuid4().hex}/") if ranks.first(replaces) else {}
+    ranks.first(lambda: folder.begin(owners, copies))
+    files = upload(owners.keys() - OPENED_FIRST) | upload(sorted(owners.keys() & OPENED_FIRST))
+    ranks.first(lambda: folder.finish(files))
+
+
+def _upload(client: Client, path: Path, file: Location) -> int:
+    upload, crc = Upload(client, *file), 0
+    try:
+        with path.open("rb") as source:
+            while piece := source.read(PART_BYTES):
+                crc = crc32(piece, crc)
+                upload.write(piece)
+        upload.finish()
+    except BaseException:
+        upload.abort()
+        raise
+    return crc
