@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import signal
 import subprocess
 import time
 from dataclasses import dataclass, field
@@ -41,7 +42,7 @@ class Mount:
             self.process.wait(PATIENCE)
 
     def end(self) -> int:
-        self.process.terminate()
+        self.process.send_signal(signal.SIGINT)
         return self.process.wait(PATIENCE)
 
 

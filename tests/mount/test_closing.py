@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import json
 import os
 import signal
 import subprocess
@@ -119,6 +120,10 @@ def test_an_erasure_closes_objects_and_shards(hall, mount):
     bucket = hall.version({"record": BODY, "other": BODY, "shard.tar": tar_of(members)})
     folder = mount(f"s3://{bucket}--v1", *CACHE).folder
     readers = [Reader(folder, *[name] * 3) for name in ("record", "shard.tar")]
+    # Its renewals must not count for the closed file.
+    closed = mount(f"s3://{bucket}--v1").folder
+    os.open(closed / "other", os.O_RDONLY)
+    assert (closed / "record").read_bytes() == BODY
     targets = f"--erase {bucket}/record --erase-member {bucket}/shard.tar 2.jpg"
     assert hall.both(f"destroy begin --reason request --after 1h {targets}").ok
     number = hall.must("metadata time add 61m --reason wait --json").json()["number"]
@@ -134,6 +139,8 @@ def test_an_erasure_closes_objects_and_shards(hall, mount):
     assert until(is_erased)
     time.sleep(CLOSE_WITHIN)
     assert [it.successes() for it in readers] == [[], []]
+    with pytest.raises(OSError, match="Stale"):
+        (closed / "record").read_bytes()
     assert (folder / "other").read_bytes() == BODY
 
     again = mount(f"s3://{bucket}--v1").folder
@@ -185,6 +192,62 @@ def test_a_mount_that_ends_closes_its_files(hall, mount, stop):
     busy.communicate(timeout=60)
     assert mounted.process.wait(30) == 0
     assert (reader.successes(), mounted.folder.exists()) == ([], False)
+
+
+def test_after_sigterm_open_files_are_served(hall, mount):
+    version = f"s3://{hall.version(secrets())}--v1"
+    patient, brief = mount(version), mount(version, "--wait", "1")
+    first, second = (Mapper(it.folder / "other") for it in (patient, brief))
+    assert (first.read(7), second.read(7)) == (7, 7)
+    for mounted in (patient, brief):
+        mounted.process.terminate()
+    assert (brief.process.wait(30), second.read(7)) == (0, None)
+    time.sleep(CLOSE_WITHIN)
+    assert first.read(len(BODY) - 1) == 255
+    first.process.communicate()
+    assert patient.process.wait(30) == 0
+
+
+def test_a_file_that_stays_readable_renews_no_other(hall, mount):
+    """Method: each bucket closes `shut` in its own way, while `other` is read again and again."""
+    s3, ways = hall.s3("steward0").client, ("deny", "time", "kms")
+    hall.must("kms-key add mounted")
+    for way in ways:
+        s3.create_bucket(Bucket=way)
+        key = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "mounted"} if way == "kms" else {}
+        s3.put_object(Bucket=way, Key="shut", Body=b"shut", **key)
+        s3.put_object(Bucket=way, Key="other", Body=b"other")
+        hall.must(f"dataset tag s3://{way} v1")
+    folders = [mount(f"s3://{way}--v1").folder for way in ways]
+
+    def deny(bucket, **more):
+        rule = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", **more}
+        rule["Resource"] = f"arn:aws:s3:::{bucket}/shut"
+        s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": rule}))
+
+    def readable(name):
+        read = (subprocess.run(["cat", it / name], capture_output=True) for it in folders)
+        return [it.stdout == name.encode() for it in read]
+
+    deny("time", Condition={"NumericGreaterThan": {"aws:EpochTime": str(int(time.time()) + 10)}})
+    with contextlib.ExitStack() as held:
+        for folder in folders:
+            held.enter_context(open(folder / "other"))
+        assert all(readable("shut"))
+        deny("deny")
+        hall.must("kms-key disable mounted")
+        assert until(lambda: readable("shut") == [False] * len(ways), 60)
+        assert all(readable("other"))
+
+
+def test_one_answer_renews_all_files(hall, mount):
+    bucket = hall.version({str(number): b"x" for number in range(100)})
+    user = hall.reader_of(bucket)
+    files = list(mount(f"s3://{bucket}--v1", profile=user).folder.iterdir())
+    for _ in range(2):
+        assert all(it.read_bytes() for it in files[::-1])
+        time.sleep(CLOSE_WITHIN)
+    assert len(hall.reads(user)) < 120
 
 
 def test_only_open_files_are_checked_again(hall, mount):

@@ -5,6 +5,7 @@ import shutil
 import signal
 import stat
 import subprocess
+import threading
 from pathlib import Path
 
 import pytest
@@ -62,8 +63,16 @@ def test_a_killed_mount_leaves_no_hung_folder(mount, corpus):
     for name in ("USR1", "TERM"):
         shell("kill", f"-{name}", janitor_of(killed))
     killed.process.kill()
-    assert until(lambda: not is_mounted(killed.folder), pause=0.05)
-    assert os.listdir(killed.folder) == []
+    assert until(lambda: "folder" not in os.listdir(killed.folder.parent), pause=0.05)
+
+    # A folder that was there before would pass for a data set without files.
+    killed.folder.mkdir()
+    killed = mount(f"s3://{corpus}--v1", home=killed.folder.parent)
+    janitor = Path(f"/proc/{janitor_of(killed)}/exe")
+    killed.process.kill()
+    assert until(lambda: not janitor.exists(), pause=0.05)
+    with pytest.raises(OSError, match="not connected"):
+        os.listdir(killed.folder)
 
     # Its janitor is killed, too.
     killed = mount(f"s3://{corpus}--v1")
@@ -74,6 +83,29 @@ def test_a_killed_mount_leaves_no_hung_folder(mount, corpus):
     assert (again.folder / "train/a").read_text() == "text"
     shell("umount", again.folder)
     assert again.process.wait(30) == 0
+
+
+def test_a_mount_in_the_background_waits_for_a_gateway(hall, mount, gateways):
+    bucket = hall.version({"run": b"#!/bin/sh\necho ran", "_a.jsonl.srindex": bytes(5102)})
+    hall.service("kill", *gateways)
+    threading.Timer(2, hall.service, ["start", *gateways]).start()
+    mounted = mount(f"s3://{bucket}--v1", "--background", "--file-mode", "555")
+    assert mounted.process.wait(30) == 0
+    assert shutil.disk_usage(mounted.folder).used == 5120
+    assert os.listdir(mounted.folder) == ["run"]
+    assert subprocess.check_output([mounted.folder / "run"]) == b"ran\n"
+    shell("umount", mounted.folder)
+
+
+def test_a_reader_in_another_namespace_can_be_killed(hall, mount, corpus, gateways):
+    mounted = mount(f"s3://{corpus}--v1", before=["unshare", "--pid", "--fork"])
+    hall.service("kill", *gateways)
+    reader = subprocess.Popen(["cat", mounted.folder / "train/a"])
+    assert until(lambda: "waiting for the cluster" in mounted.log.read_text())
+    reader.kill()
+    reader.wait(30)
+    shell("umount", mounted.folder)
+    assert mounted.process.wait(30) == 0
 
 
 def test_a_mount_that_ends_leaves_its_successor(mount, corpus):

@@ -134,3 +134,15 @@ def test_odd_keys_follow_the_rule_of_the_manual(hall, mount):
     assert sorted(map(str, files)) == sorted(paths.values())
     assert os.listdir(walked.folder / "empty") == []
     assert "substitute names" in walked.log.read_text()
+
+
+@pytest.mark.parametrize(("pattern", "apart", "most"), [("*.txt", 1, 0), ("*.jpg", 3, 16 * MIB)])
+def test_little_is_read_ahead_in_vain(hall, mount, pattern, apart, most):
+    objects = {f"{number:03}.jpg": bytes(512 * KIB) for number in range(120)}
+    if pattern == "*.txt":
+        objects |= {f"{number:03}.txt": b"a caption" for number in range(120)}
+    bucket = hall.version(objects)
+    user = hall.reader_of(bucket)
+    files = sorted(mount(f"s3://{bucket}--v1", profile=user).folder.glob(pattern))
+    used = sum(len(it.read_bytes()) for it in files[::apart])
+    assert sum(it["bytes"] for it in hall.reads(user)) <= used * 1.2 + most

@@ -6,7 +6,7 @@
 
 use crate::python::{self, Python};
 use crate::workspace::Workspace;
-use crate::{build, conda, pytorch, run, test_run};
+use crate::{build, conda, debian, pytorch, run, test_run};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -34,7 +34,9 @@ pub(crate) fn extras() -> Result<()> {
     let python = pytorch::with_tools(&Workspace::read()?)?;
     build::program()?;
     let mut cluster = Cluster::start("python-package")?;
+    debian::program("fusermount3", &["fuse3"])?;
     let mut tests = python::pytest(&python, &cluster, "extras");
+    tests.env("STRONGROOM_BIN", strongroom_tests::program()?);
     tests.args(SLOW.map(|name| python.script(name)));
     let (_, outcome) = test_run::run_counted(tests.arg(python.script("tools")));
     cluster.stop()?;

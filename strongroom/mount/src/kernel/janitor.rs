@@ -10,6 +10,7 @@ use super::mount_point::{abort_file, device_at, unmount_if_dead};
 use super::signals::StopSignals;
 use anyhow::{Context, Result};
 use cli::client::own_program::user_command;
+use rustix::fs::{Mode, OFlags, open};
 use rustix::mount::{UnmountFlags, unmount};
 use std::fs;
 use std::io::{self, Write};
@@ -52,7 +53,6 @@ pub(crate) fn run(folder: &Path) -> Result<()> {
             .try_for_each(|it| line.send(it))
     });
     let (mut device, mut is_temporary, mut was_dying) = (None, false, false);
-    let mut was_aborted = false;
     loop {
         match lines.recv_timeout(TICK) {
             Ok(line) => {
@@ -62,7 +62,7 @@ pub(crate) fn run(folder: &Path) -> Result<()> {
                 )
             }
             Err(RecvTimeoutError::Disconnected) => {
-                if is_temporary && (unmount_if_dead(folder)? || was_aborted) {
+                if is_temporary && unmount_if_dead(folder)? {
                     fs::remove_dir(folder)?;
                 }
                 return Ok(());
@@ -72,7 +72,6 @@ pub(crate) fn run(folder: &Path) -> Result<()> {
                 let is_dying = status.is_ok_and(|it| it.contains("\nState:\tZ"));
                 if let Some(device) = device.filter(|_| is_dying && was_dying) {
                     abort(folder, device);
-                    was_aborted = true;
                 }
                 was_dying = is_dying;
             }
@@ -85,6 +84,8 @@ pub(crate) fn run(folder: &Path) -> Result<()> {
 fn abort(folder: &Path, device: u64) {
     // A container may lack the list of connections. Root can abort without it.
     if fs::write(abort_file(device), "1").is_err() && device_at(folder).ok() == Some(device) {
-        let _denied = unmount(folder, UnmountFlags::FORCE | UnmountFlags::DETACH);
+        // While the folder is held, this aborts and does not unmount.
+        let _held = open(folder, OFlags::PATH, Mode::empty());
+        let _busy = unmount(folder, UnmountFlags::FORCE);
     }
 }
