@@ -103,3 +103,13 @@ def test_a_killed_process_leaves_no_folder() -> None:
     folder.mkdir()
     with scratch.scratch_folder() as used, scratch.scratch_folder():
         assert used.exists() and not folder.exists()
+
+
+def test_weights_of_another_format_stay_unless_they_would_be_loaded(store: Store) -> None:
+    imported = Model({"pytorch_model.bin": "imported", "model.bin": "unrelated"})
+    for name, text in imported.items():
+        store.put("runs", f"a/{name}", text.encode())
+    save_pretrained(OLD, ADDRESS)
+    assert loaded() == OLD | imported
+    save_pretrained(Model({"pytorch_model.bin": "new"}), ADDRESS)
+    assert set(loaded()) == {"config.json", *imported}

@@ -40,7 +40,7 @@ MANIFEST = ".strongroom/manifest.json"
 OWN = ".strongroom/"
 CHECKPOINT = re.compile(r"checkpoint-(\d+)/")
 OPENED_FIRST = {"config.json", "adapter_config.json", "model_index.json", "trainer_state.json"}
-WEIGHTS = re.compile(r"(?:pytorch_)?(.*model)(-\d+-of-\d+)?\.(safetensors|bin)(\.index\.json)?")
+WEIGHTS = re.compile(r"(.*model)(-\d+-of-\d+)?\.(safetensors|bin)(\.index\.json)?")
 
 
 class Ranks(Protocol):
@@ -108,9 +108,11 @@ class StoredFolder:
 
     def outdated_by(self, names: Collection[str]) -> set[str]:
         """These names, and weights in another number of shards, which would be loaded instead."""
-        models = {found[1] for found in map(WEIGHTS.fullmatch, names) if found}
+        models = {it.group(1, 3) for it in map(WEIGHTS.fullmatch, names) if it}
+        # Transformers prefers model.safetensors to pytorch_model.bin.
+        models |= {(stem.removeprefix("pytorch_"), "safetensors") for stem, _ in models}
         weights = map(WEIGHTS.fullmatch, self.files)
-        return {*names, *(found[0] for found in weights if found and found[1] in models)}
+        return {*names, *(it[0] for it in weights if it and it.group(1, 3) in models)}
 
     def begin(self, names: Collection[str], copies: Files) -> None:
         self._publish(dict.fromkeys(self.outdated_by(names)) | copies)
