@@ -57,7 +57,10 @@ def test_a_save_that_ends_anywhere_leaves_a_whole_model(store: Store, before: Mo
         plain = {Path(key).name: it.decode() for key, it in objects.items() if "/." not in key}
         assert "config.json" not in plain or plain in (before, NEW), "for other programs"
         save_pretrained(OLD, ADDRESS)
-        assert set(store.objects) == {f"runs/a/{name}" for name in (*OLD, MANIFEST)}
+        assert loaded() == OLD
+        files = json.loads(store.objects[f"runs/a/{MANIFEST}"])["files"]
+        used = (*OLD, MANIFEST, *(files[name][0] for name in OLD))
+        assert set(store.objects) == {f"runs/a/{name}" for name in used}
 
 
 def test_other_files_stay_and_damage_is_noticed(store: Store) -> None:
@@ -113,3 +116,22 @@ def test_weights_of_another_format_stay_unless_they_would_be_loaded(store: Store
     assert loaded() == OLD | imported
     save_pretrained(Model({"pytorch_model.bin": "new"}), ADDRESS)
     assert set(loaded()) == {"config.json", *imported}
+
+
+@pytest.mark.parametrize("before", [Model(), OLD])
+@pytest.mark.parametrize("names", [list(NEW), list(OLD), ["tokenizer.json"]])
+def test_an_overtaken_save_spoils_nothing(store: Store, before: Model, names: list[str]) -> None:
+    """Method: a whole save runs while the first plain upload of another save waits."""
+    other = Model(dict.fromkeys(names, "other"))
+    if before:
+        save_pretrained(before, ADDRESS)
+
+    def overtake(method: str, target: str) -> None:
+        if method == "PUT" and "/a/model" in target:
+            store.intercept = lambda *_: None
+            save_pretrained(other, ADDRESS)
+
+    store.intercept = overtake
+    with pytest.raises(FileExistsError, match="somebody else"):
+        save_pretrained(NEW, ADDRESS)
+    assert loaded() == (NEW | other if before and "tokenizer.json" in other else other)

@@ -6,6 +6,9 @@ Other objects count as they are, so an imported folder needs no manifest.
     new files       manifest hides them          --> upload --> manifest names them
     replaced files  upload copies, manifest names those --> upload --> manifest names them
 
+An unfinished save may still be running, and may write or delete its plain names at any time. So
+those names stay hidden, or keep pointing at copies, in all later manifests.
+
 Other programs ignore the manifest. For them, the files in `OPENED_FIRST` are removed first and
 written last, so that they cannot open a half-written model. This module needs no PyTorch.
 """
@@ -82,6 +85,7 @@ class StoredFolder:
         plain: Files = {name: [name, None] for name in self._listed if OWN not in name}
         self.files = {name: it for name, it in (plain | self._manifest).items() if it}
         self.lacking = [name for name, it in self.files.items() if it[0] not in self._listed]
+        self.contested = {name for name, it in self._manifest.items() if not it or it[0] != name}
         self.has_manifest = bool(self._tag)
 
     def download(self, local: Path, names: Iterable[str]) -> None:
@@ -111,20 +115,21 @@ class StoredFolder:
         models = {it.group(1, 3) for it in map(WEIGHTS.fullmatch, names) if it}
         # Transformers prefers model.safetensors to pytorch_model.bin.
         models |= {(stem.removeprefix("pytorch_"), "safetensors") for stem, _ in models}
-        weights = map(WEIGHTS.fullmatch, self.files)
+        weights = map(WEIGHTS.fullmatch, self.files | self._manifest)
         return {*names, *(it[0] for it in weights if it and it.group(1, 3) in models)}
 
     def begin(self, names: Collection[str], copies: Files) -> None:
-        self._publish(dict.fromkeys(self.outdated_by(names)) | copies)
+        hidden = self.outdated_by(names) - copies.keys()
+        self._publish(dict.fromkeys(hidden) | copies)
         self._delete(OPENED_FIRST.intersection(names, self._listed))
-        hidden = {name for name, it in self._manifest.items() if not it}
         self._delete(hidden.intersection(self._listed))
+        for name in hidden - self.contested:
+            del self._manifest[name]
 
     def finish(self, files: Files) -> None:
         own = {*self._listed, *(it[0] for it in self._manifest.values() if it)}
-        self._manifest = {name: it for name, it in self._manifest.items() if it}
-        self._publish(files)
-        own -= {MANIFEST, *(stored for stored, _ in self._manifest.values())}
+        self._publish({name: it for name, it in files.items() if name not in self.contested})
+        own -= {MANIFEST, *(it[0] for it in self._manifest.values() if it)}
         # The save is complete. The next one tries again.
         with suppress(ClientError):
             self._delete(name for name in own if name.startswith(OWN))
@@ -171,7 +176,7 @@ def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
     def replaces() -> bool:
         nonlocal folder
         folder = StoredFolder(client, place)
-        return not folder.outdated_by(owners).isdisjoint(folder.files)
+        return not folder.outdated_by(owners).isdisjoint({*folder.files, *folder.contested})
 
     def upload(names: Iterable[str], prefix: str = "") -> Files:
         own = {name: prefix + name for name in names if owners[name] == ranks.rank}
