@@ -13,9 +13,10 @@ import pytest
 from botocore.exceptions import ClientError
 from fake import Store
 
-from strongroom import DamagedCheckpointError
+from strongroom import Client, DamagedCheckpointError
+from strongroom.checkpoint.location import locate
 from strongroom.huggingface import from_pretrained, save_pretrained, scratch
-from strongroom.huggingface.folder import MANIFEST
+from strongroom.huggingface.folder import MANIFEST, StoredFolder
 
 ADDRESS = "s3://runs/a"
 
@@ -135,3 +136,16 @@ def test_an_overtaken_save_spoils_nothing(store: Store, before: Model, names: li
     with pytest.raises(FileExistsError, match="somebody else"):
         save_pretrained(NEW, ADDRESS)
     assert loaded() == (NEW | other if before and "tokenizer.json" in other else other)
+
+
+def test_a_refused_deletion_loses_no_model(store: Store, caplog: pytest.LogCaptureFixture) -> None:
+    save_pretrained(OLD, ADDRESS)
+    store.intercept = lambda _, target: (403, "AccessDenied") if "?delete" in target else None
+    with pytest.raises(ClientError):
+        StoredFolder(Client(), locate(ADDRESS)).remove()
+    assert loaded() == OLD
+    save_pretrained(NEW, ADDRESS)
+    assert loaded() == NEW and "AccessDenied" in caplog.text
+    store.intercept = lambda *_: None
+    save_pretrained(NEW, ADDRESS)
+    assert set(store.objects) == {f"runs/a/{name}" for name in (*NEW, MANIFEST)}

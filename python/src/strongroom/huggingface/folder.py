@@ -16,10 +16,11 @@ written last, so that they cannot open a half-written model. This module needs n
 from __future__ import annotations
 
 import json
+import logging
 import re
 import uuid
-from collections.abc import Callable, Collection, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Protocol, TypeAlias, TypeVar
 
@@ -44,6 +45,8 @@ OWN = ".strongroom/"
 CHECKPOINT = re.compile(r"checkpoint-(\d+)/")
 OPENED_FIRST = {"config.json", "adapter_config.json", "model_index.json", "trainer_state.json"}
 WEIGHTS = re.compile(r"(.*model)(-\d+-of-\d+)?\.(safetensors|bin)(\.index\.json)?")
+
+_log = logging.getLogger(__name__)
 
 
 class Ranks(Protocol):
@@ -105,8 +108,10 @@ class StoredFolder:
                 raise self._damaged(name, "has changed since it was saved")
 
     def remove(self) -> None:
+        # The manifest marks the remains as ours. It hides nothing until a deletion has succeeded.
+        self._publish({})
+        self._delete(OPENED_FIRST.intersection([*self._listed, *self.files]))
         self._publish(dict.fromkeys([*self._manifest, *self.files]))
-        self._delete(OPENED_FIRST.intersection(self._listed))
         self._delete(self._listed.keys() - {MANIFEST})
         self._delete([MANIFEST])
 
@@ -121,17 +126,17 @@ class StoredFolder:
     def begin(self, names: Collection[str], copies: Files) -> None:
         hidden = self.outdated_by(names) - copies.keys()
         self._publish(dict.fromkeys(hidden) | copies)
-        self._delete(OPENED_FIRST.intersection(names, self._listed))
-        self._delete(hidden.intersection(self._listed))
-        for name in hidden - self.contested:
-            del self._manifest[name]
+        with _warning_if_refused():
+            self._delete(OPENED_FIRST.intersection(names, self._listed))
+            self._delete(hidden.intersection(self._listed))
+            for name in hidden - self.contested:
+                del self._manifest[name]
 
     def finish(self, files: Files) -> None:
         own = {*self._listed, *(it[0] for it in self._manifest.values() if it)}
         self._publish({name: it for name, it in files.items() if name not in self.contested})
         own -= {MANIFEST, *(it[0] for it in self._manifest.values() if it)}
-        # The save is complete. The next one tries again.
-        with suppress(ClientError):
+        with _warning_if_refused():
             self._delete(name for name in own if name.startswith(OWN))
 
     def _publish(self, changes: Files) -> None:
@@ -205,3 +210,11 @@ def _upload(client: Client, path: Path, file: Location) -> int:
         upload.abort()
         raise
     return crc
+
+
+@contextmanager
+def _warning_if_refused() -> Iterator[None]:
+    try:
+        yield
+    except ClientError as error:
+        _log.warning("replaced files stay until a later save: %s", error)
