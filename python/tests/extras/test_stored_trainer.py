@@ -101,3 +101,12 @@ def test_a_model_replaces_one_with_other_shards() -> None:
         found = from_pretrained(transformers.AutoModelForCausalLM, "s3://runs/a")
         torch.testing.assert_close(found.state_dict(), model.state_dict(), rtol=0, atol=0)
         assert found.name_or_path == "s3://runs/a"
+
+
+def test_a_checkpoint_that_fewer_ranks_save_again_is_complete(store: Store) -> None:
+    manifest = {"files": {"rng_state_3.pth": ["rng_state_3.pth", 0]}}
+    store.put("runs", "a/checkpoint-8/.strongroom/manifest.json", json.dumps(manifest).encode())
+    trainer(save_total_limit=1).train(True)
+    resumed = trainer()
+    resumed.train(True)
+    assert resumed.model.read == []

@@ -121,7 +121,10 @@ class StoredFolder:
         # Transformers prefers model.safetensors to pytorch_model.bin.
         models |= {(stem.removeprefix("pytorch_"), "safetensors") for stem, _ in models}
         weights = map(WEIGHTS.fullmatch, self.files | self._manifest)
-        return {*names, *(it[0] for it in weights if it and it.group(1, 3) in models)}
+        # A checkpoint that fewer ranks save again must not wait for a lost file of another rank.
+        is_checkpoint = "trainer_state.json" in names and CHECKPOINT.match(f"{self.place.name}/")
+        lost = self.lacking if is_checkpoint else []
+        return {*names, *lost, *(it[0] for it in weights if it and it.group(1, 3) in models)}
 
     def begin(self, names: Collection[str], copies: Files) -> None:
         hidden = self.outdated_by(names) - copies.keys()
