@@ -110,3 +110,17 @@ def test_a_checkpoint_that_fewer_ranks_save_again_is_complete(store: Store) -> N
     resumed = trainer()
     resumed.train(True)
     assert resumed.model.read == []
+
+
+def test_a_best_checkpoint_of_another_run_outlives_sigterm() -> None:
+    options: dict[str, Any] = {"eval_strategy": "steps", "eval_steps": 2}
+    options["load_best_model_at_end"] = True
+    first = trainer(**options)
+    first.train()
+    stopped = trainer("b", **options)
+    stopped.signal_at = 7
+    with pytest.raises(SystemExit, match="143"):
+        stopped.train("s3://runs/a/checkpoint-6")
+    resumed = trainer("b", **options)
+    resumed.train(True)
+    assert resumed.model.weight == first.model.weight

@@ -197,14 +197,25 @@ class Trainer(transformers.Trainer):
             # `Trainer` forgets a best checkpoint that is no local folder.
             state = json.loads((local / STATE).read_text())
             if best := state.get("best_model_checkpoint"):
-                beside = place.parent / Path(best).name
-                if _is_complete(StoredFolder(self._client, beside)):
-                    self._best_at_resume = str(beside)
+                self._best_at_resume = self._find_best(best, place.parent)
+                if self._best_at_resume:
                     (local / STATE).write_text(json.dumps(state | {"best_model_checkpoint": None}))
 
         local = self._on_each_node(download)
         self._best_at_resume = self._ranks.first(lambda: self._best_at_resume)
         return local
+
+    def _find_best(self, recorded: str, run: Location) -> str | None:
+        """The run may have been copied, or may have begun with another run's checkpoint."""
+        beside = run / Path(recorded).name
+        if _is_complete(StoredFolder(self._client, beside)):
+            return str(beside)
+        try:
+            if "://" in recorded and _is_complete(StoredFolder(self._client, locate(recorded))):
+                return recorded
+        except ClientError as error:
+            _log.warning("the best checkpoint %s cannot be read: %s", recorded, error)
+        return None
 
     def _on_each_node(self, download: Callable[[Path], None]) -> str:
         """Ranks that see the same memory share one copy."""
