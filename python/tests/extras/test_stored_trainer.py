@@ -88,8 +88,10 @@ def test_all_that_trainer_writes_goes_to_the_store(store: Store) -> None:
     run.save_metrics("eval", {"b": 2})
     assert json.loads(store.objects["runs/a/all_results.json"]) == {"a": 1, "b": 2}
     assert {"runs/a/model.safetensors", "runs/a/trainer_state.json"} < set(store.objects)
-    with pytest.raises(ValueError, match="unencrypted local folder"):
-        transformers.GPT2Config().save_pretrained(run.args.output_dir)
+    own = run.args.output_dir
+    for folder in (own, Path(own).absolute(), "strongroom://other/a"):
+        with pytest.raises(ValueError, match="unencrypted local folder"):
+            transformers.GPT2Config().save_pretrained(folder)
     Path("strongroom:").rmdir()
 
 

@@ -63,7 +63,8 @@ class Trainer(transformers.Trainer):
     def __init__(self, model: Any = None, args: Any = None, *more: Any, **options: Any) -> None:
         if args is None:
             raise ValueError("pass TrainingArguments with an output_dir such as s3://BUCKET/RUN")
-        _refuse_local_folders(locate(args.output_dir).bucket)
+        locate(args.output_dir)  # Refuses what is no address.
+        _refuse_local_folders()
         for option, reason in REFUSED.items():
             if getattr(args, option, False):
                 raise ValueError(f"remove {option}=True: {reason}")
@@ -273,15 +274,16 @@ class _Group(Ranks):
 
 
 @cache
-def _refuse_local_folders(bucket: str) -> None:
+def _refuse_local_folders() -> None:
     """Programs and callbacks pass `output_dir` to `model.save_pretrained` and the like."""
-    address = re.compile(rf"(s3|strongroom):/+{re.escape(bucket)}(/|\Z)")
+    address = re.compile(r"(^|/)(s3|strongroom):/+[^/]")
 
     def check(event: str, arguments: tuple[Any, ...]) -> None:
-        if event == "os.mkdir" and address.match(str(arguments[0])):
+        if event == "os.mkdir" and address.search(str(arguments[0])):
             raise ValueError(
                 f"{arguments[0]} would become an unencrypted local folder. Save with "
-                "trainer.save_model() or strongroom.huggingface.save_pretrained(model, address)"
+                "strongroom.huggingface.Trainer.save_model() or "
+                "strongroom.huggingface.save_pretrained(model, address)"
             )
 
     sys.addaudithook(check)
