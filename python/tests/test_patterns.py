@@ -12,7 +12,7 @@ import pytest
 from fake import Store
 from indexing import index
 
-from strongroom import Lines, Objects, course
+from strongroom import ChangedDataError, Lines, Objects, course
 from strongroom.index.patterns import matching, start_of
 
 FOLDERS = ["", "d/", "d1/", ".d/", "d/e/", "d/.e/", "d/e/d/"]
@@ -101,3 +101,23 @@ def test_objects_names_or_leaves_out_what_is_no_data(
     assert keys_of(Objects("corpus", prefix)) == [key for key in keys if key.startswith(prefix)]
     assert ".DS_Store is read" in caplog.text and "data_only=True" in caplog.text
     assert ("train_heldout/a.jpg is read" in caplog.text) == (prefix == "train")
+
+
+@pytest.mark.parametrize(
+    ("source", "pattern", "names", "validation"),
+    [
+        (Objects, "d/*", ".a ^ a b", 0.5),
+        (Lines, "d/**.jsonl", "^ a b e/a", 1),
+        (Objects, "d/[^a].jsonl", "^ a", 1),
+    ],
+)
+def test_a_split_of_an_earlier_release_resumes_with_a_list(
+    store: Store, source: Any, pattern: str, names: str, validation: float
+) -> None:
+    put(store, [f"d/{name}.jsonl" for name in (".a", "^", "a", "b", "e/a")])
+    keys = [f"d/{name}.jsonl" for name in names.split()]
+    training, _ = source("corpus", keys).split(validation)
+    record = course.record_of(training) | {"at": "the pattern"}
+    with pytest.raises(ChangedDataError, match=r"release 0\.4.*list of those keys"):
+        course.restored(source("corpus", pattern).split(validation)[0], record)
+    assert course.restored(training, record) is training

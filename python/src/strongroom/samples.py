@@ -49,8 +49,6 @@ class Objects(Source[Object]):
     _listed: tuple[str, bool] | None = None
     """Prefix or pattern, and whether an index may be used, unless the keys were named."""
     _data_only = False
-    _is_earlier = False
-    """The pattern selects as release 0.4 did, for a run that has begun with it."""
 
     def __init__(
         self,

@@ -60,6 +60,8 @@ class Source(ABC, Generic[S]):
 
     follows_readers = False
     """Whether its order depends on `Ordering.batch_size` and `Ordering.readers`."""
+    _is_earlier = False
+    """Its patterns select as release 0.4 did, for a run that has begun with it."""
 
     @abstractmethod
     def __len__(self) -> int: ...

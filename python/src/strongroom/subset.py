@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from fractions import Fraction
 from typing import Any, TypeVar
 
@@ -126,7 +127,18 @@ class Subset(Source[S]):
 
     def pinned(self, pin: Any) -> Subset[S] | None:
         is_same = tuple(pin[1:]) == (self._validation, self._seed, self._is_held)
-        return self._of(self._source.pinned(pin[0]) if is_same else None)
+        source = self._source.pinned(pin[0]) if is_same else None
+        if source is None or source._is_earlier == self._source._is_earlier:
+            return self._of(source)
+        if len(source) != len(self._source):
+            with suppress(ChangedDataError):
+                return self._of(source)
+        # The other part is out of reach, and splits the files that the pattern selects now.
+        raise ChangedDataError(
+            f"{source.address} selected other files when release 0.4 began this run, so validation "
+            "would get samples of training. Pass the sorted list of those keys in place of the "
+            "pattern. In 0.4, wildcards also matched a leading dot, and ** always crossed folders"
+        )
 
     def file_marks(self, count: int | None) -> Iterable[str]:
         """Validation shares the files with training, but no samples."""

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 from strongroom.index.lookup import Index
 from strongroom.index.opening import indexes_to_resume, reopen_index
+from strongroom.index.patterns import EarlierNames
 from strongroom.index.pins import added_units, earlier_index, marks_of
 from strongroom.part import Part, Ranges
 from strongroom.source import Source, short_digest
@@ -53,6 +54,7 @@ class IndexedSource(Source[S]):
             found = earlier_index(index, shards, word)
             source = None if found is None else self._with_index(found)
             if source and short_digest(source._order_identity()) == identity:
+                source._is_earlier = isinstance(index.named, EarlierNames)
                 return source
         return None
 
