@@ -70,7 +70,14 @@ fn every_record_says_who_did_what_to_whom() {
         }
     }
     let kept = std::fs::read_to_string(format!("{FOLDER}/tests/audit.txt")).unwrap();
-    let differing = Vec::from_iter(&table ^ &kept.lines().map(str::to_owned).collect());
+    let differing = Vec::from_iter(
+        &table
+            ^ &kept
+                .lines()
+                .filter(|it| !it.starts_with('#'))
+                .map(str::to_owned)
+                .collect(),
+    );
     assert!(
         differing.is_empty(),
         "these lines are only in the audit, or only in tests/audit.txt:\n{}",

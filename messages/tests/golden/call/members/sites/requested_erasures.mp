@@ -1,0 +1,1 @@
+Ç¶bucket§from¿
