@@ -32,6 +32,8 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         "the lists need more objects"
     );
     let hall = Hall::start("hall", &options.programs.build()?.strongroom)?;
+    // Added time does not shorten this waiting time.
+    hall.both(&["settings", "set", "reclaim_after_seconds", "2"])?;
     let delivery = Delivery::write(
         &workspace.target().join("bench/takedown"),
         options.objects,
@@ -111,6 +113,7 @@ fn take_down(report: &mut Report, hall: &Hall, file: &str, records: u64) -> Resu
         if stage["stage"]["Replacing"].is_object() && stage["progress"].is_null() {
             let number = ask("metadata time add 7h --reason wait --json")?["number"].to_string();
             hall.second(&["metadata", "time", "approve", &number, "7h"])?;
+            std::thread::sleep(Duration::from_secs(8));
         }
     }
     let receipt = ask(&format!("destroy receipt {}", newest()?["number"]))?;

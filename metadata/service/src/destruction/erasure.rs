@@ -2,12 +2,15 @@
 
 use super::Destructions;
 use super::copy_keys::CopyKeys;
+use crate::transfers::outgoing_requests::counterparts;
 use crate::walker::{Page, Walker, Walks};
 use messages::metadata::MetadataError;
-use metadata_state::command::{EraseStep, TransferCommand};
+use metadata_state::command::{Command, DeleteTarget, EraseStep, TransferCommand};
 use metadata_state::feature_level;
+use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::keys_after;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
+use metadata_state::queries::transfers::versions_of_bucket;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, HashedObject, HeadRow};
 use std::collections::BTreeSet;
@@ -33,6 +36,9 @@ enum LeaderStep {
         object: (BucketId, ObjectKey),
         head: Box<HeadRow>,
         is_in_bucket: bool,
+        /// It is known to need a note. Otherwise the next step finds out.
+        is_kept: bool,
+        is_at_sites: bool,
     },
     Name(Vec<HashedObject>),
 }
@@ -52,19 +58,24 @@ impl Destructions {
                 object: (bucket, key),
                 head,
                 is_in_bucket,
+                is_kept,
+                is_at_sites,
             } => {
                 // Afterwards nobody may know any more which object it was.
-                self.transfers
-                    .ask_sites((bucket, &key), &head, &due, Vec::new())
-                    .await?;
-                let (object, version) = (HashedObject::new(bucket, &key), head.version);
-                match is_in_bucket {
-                    true => {
-                        self.propose_erasure(EraseStep::Remove { object, version })
-                            .await?
-                    }
-                    false => self.replace_version((bucket, &key), version, None).await?,
+                if is_at_sites {
+                    self.transfers
+                        .ask_sites((bucket, &key), &head, &due, Vec::new())
+                        .await?;
                 }
+                let (object, version) = (HashedObject::new(bucket, &key), head.version);
+                if is_in_bucket {
+                    self.propose_erasure(EraseStep::Remove { object, version })
+                        .await?;
+                }
+                if is_kept {
+                    self.replace_version((bucket, &key), version, None).await?;
+                }
+                self.hasten(&due).await?;
             }
             LeaderStep::Name(objects) => {
                 let object = objects[0];
@@ -91,6 +102,16 @@ impl Destructions {
             }
         }
         Ok(true)
+    }
+
+    /// Moves a list on at once, if nothing else of this record is left. Looking first would take as long.
+    pub(super) async fn hasten(&self, due: &DueErasure) -> Result<(), MetadataError> {
+        if due.is_listed {
+            self.core
+                .propose_raw(Command::DeleteTarget(DeleteTarget { number: due.at.0 }))
+                .await?;
+        }
+        Ok(())
     }
 
     pub(crate) async fn erasure_count(
@@ -182,7 +203,14 @@ fn next_step(store: &Store) -> Result<Option<(DueErasure, LeaderStep)>, StoreErr
     if due.member.is_none() {
         for ((_, object, _), _, key, now) in ready(store, &due, None)? {
             if let Queued::Stored { head, is_in_bucket } = now {
+                let newest = versions_of_bucket(store, object.bucket)?.into_iter().next();
+                let shown = newest
+                    .map(|(_, it)| find_shown(store, &it, &key))
+                    .transpose()?
+                    .flatten();
                 let step = LeaderStep::Erase {
+                    is_kept: !is_in_bucket || shown.is_some_and(|it| it.version == head.version),
+                    is_at_sites: !counterparts(store, object.bucket, Some(&key))?.is_empty(),
                     object: (object.bucket, key),
                     head,
                     is_in_bucket,

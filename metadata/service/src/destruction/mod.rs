@@ -50,7 +50,7 @@ impl Destructions {
             searches: Mutex::default(),
         });
         let seldom = Schedule::every(core.config.pace.look_interval());
-        let schedule = seldom.bulk(Duration::from_millis(500));
+        let schedule = seldom.bulk(Duration::from_millis(750));
         core.lead("destruction", schedule, &destructions, Destruction::default);
         core.lead(
             "records of copies",

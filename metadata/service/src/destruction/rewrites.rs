@@ -5,7 +5,7 @@ use super::findings::waiting_objects;
 use messages::metadata::{MetadataError, PendingRewrite, ShardVerdict};
 use messages::takedown::WaitingShards;
 use metadata_core::errors::unexpected_reply;
-use metadata_state::command::{Command, DeleteTarget, EraseStep, TransferCommand};
+use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::{self, Queued, due_erasure, ready};
@@ -129,13 +129,7 @@ impl Destructions {
         }
         self.propose_erasure(EraseStep::Judge { object, verdict })
             .await?;
-        // Otherwise each member of a list would wait for the leader's next round.
-        if due.is_listed {
-            self.core
-                .propose_raw(Command::DeleteTarget(DeleteTarget { number: due.at.0 }))
-                .await?;
-        }
-        Ok(())
+        self.hasten(&due).await
     }
 }
 
