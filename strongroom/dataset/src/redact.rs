@@ -64,6 +64,9 @@ impl Redaction {
             let other = step
                 .other_name
                 .map(|name| format!(". The other name is {name:?}"));
+            if let Some(why) = &step.obstacle {
+                eprintln!("strongroom: {shard}: {why}");
+            }
             self.obstacles
                 .extend(step.obstacle.map(|why| why + &other.unwrap_or_default()));
         }

@@ -339,12 +339,10 @@ fn stage_text(one: &Destruction) -> String {
             obstacle,
             waiting,
         } => {
-            let deleted = format!(
-                "{gone} of {} deleted",
-                one.list
-                    .as_ref()
-                    .map_or(one.targets.len(), |it| it.records as usize)
-            );
+            let deleted = match &one.list {
+                Some(list) => format!("{gone} of {} handled", list.records),
+                None => format!("{gone} of {} deleted", one.targets.len()),
+            };
             let next = one
                 .targets
                 .get(usize::try_from(*gone).unwrap_or(usize::MAX));

@@ -4,7 +4,7 @@ use super::list_file::{self, Line, Names};
 use super::records::search;
 use super::targets::{BucketArg, ObjectArg, count_one};
 use super::versions::{check_member, chosen, in_place_of_nothing};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cli::client::label_names::{composed, decomposed};
 use cli::output::display::table;
 use client::RemoteMetadata;
@@ -38,6 +38,7 @@ pub(super) struct ResolvedList {
 #[serde(rename_all = "snake_case")]
 enum Note {
     Found,
+    Members,
     ErasedBefore,
     NotFound,
     OtherSum,
@@ -62,6 +63,10 @@ impl AskedList {
         within: Option<&BucketArg>,
         buckets: &[Bucket],
     ) -> Result<()> {
+        within
+            .map(|it| it.id_among(buckets))
+            .transpose()
+            .context("--in takes a bucket; its data set versions are included")?;
         let text = host::files::read_text_up_to(path, MAX_FILE_BYTES)?;
         for line in
             list_file::parse(&text).with_context(|| format!("reading {}", path.display()))?
@@ -165,7 +170,8 @@ impl ResolvedList {
         // Several lines may lead to the same record.
         let mut merged = BTreeMap::<_, BTreeSet<_>>::new();
         for (note, record, versions) in each_record(&records, |it| resolve(servers, it)).await? {
-            list.note(note, &record);
+            let is_member = note == Note::Found && matches!(record.record(), Some((_, Some(_))));
+            list.note(if is_member { Note::Members } else { note }, &record);
             merged.entry(record).or_default().extend(versions);
         }
         for (note, record, _) in each_record(&asked.expected, |it| resolve(servers, it)).await? {
@@ -196,6 +202,11 @@ impl ResolvedList {
 
     /// A list of keys that finds nothing was probably misread, and its receipt would say that the cluster has none of them.
     pub(super) fn check(&self) -> Result<()> {
+        if let Some(first) = self.notes.get(&Note::OtherSum).and_then(BTreeSet::first) {
+            bail!(
+                "{first} is named, but has another or no known sum, so it would stay. List only keys, under the heading `key`, or only sums, under `hash`"
+            );
+        }
         let is_misread = self.summary.sums == 0 && self.notes.keys().eq([&Note::NotFound]);
         ensure!(
             !is_misread,
@@ -272,11 +283,10 @@ impl ResolvedList {
         for (note, all) in &self.notes {
             let heading = match note {
                 Note::Found => "to be erased",
+                Note::Members => "to be erased if the shard has them",
                 Note::ErasedBefore => "erased before",
                 Note::NotFound => "NOT FOUND here",
-                Note::OtherSum => {
-                    "with another or no known sum; they STAY unless listed by key alone"
-                }
+                Note::OtherSum => "with another or no known sum",
                 Note::Copies => "buckets whose copies are erased, too",
                 Note::Locked => "locked; they STAY",
                 Note::Equal => "equal, and not listed; they STAY",

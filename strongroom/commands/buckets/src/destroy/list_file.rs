@@ -43,7 +43,7 @@ pub(super) struct Line {
 pub(super) enum Names {
     /// With its blanks, since a key may end with one.
     Key(String, Option<String>),
-    /// With the key that stands beside them.
+    /// With the key that stands beside them, or that a lone sum might be.
     Sums(Vec<String>, Option<String>),
 }
 
@@ -54,8 +54,8 @@ struct Columns {
     member: Option<usize>,
     sums: Vec<usize>,
     version: Option<usize>,
-    /// Another column may name a part of the shard.
-    needs_member: bool,
+    /// One of them may name a part of a shard.
+    has_others: bool,
 }
 
 pub(super) fn parse(text: &str) -> Result<Vec<Line>> {
@@ -63,7 +63,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Line>> {
     let filled = || {
         (1..).zip(text.lines()).filter(|(_, line)| {
             line.bytes()
-                .any(|it| it != b' ' && !SEPARATORS.contains(&it))
+                .any(|it| !b" -".contains(&it) && !SEPARATORS.contains(&it))
         })
     };
     let mut lines = Vec::new();
@@ -108,6 +108,9 @@ pub(super) fn parse(text: &str) -> Result<Vec<Line>> {
             .next()
             .and_then(|(_, line)| Columns::of(&[unquoted(line)]));
         for (number, line) in filled().skip(column.iter().len()) {
+            if line.split_whitespace().take(2).eq(["Algorithm", "Hash"]) {
+                continue;
+            }
             add(
                 number,
                 match &column {
@@ -152,7 +155,11 @@ impl Columns {
             version: words
                 .iter()
                 .position(|it| ["version", "versionid", "objectversion"].contains(&&**it)),
-            needs_member: column("shard").is_some() && words.len() > 1,
+            has_others: words
+                .iter()
+                .filter(|it| !it.is_empty() && !it.starts_with("bucket"))
+                .count()
+                > 1,
             sums: SUM_HEADINGS.into_iter().filter_map(column).collect(),
         };
         (columns.key.is_some() || !columns.sums.is_empty()).then_some(columns)
@@ -166,13 +173,14 @@ impl Columns {
             word(self.member),
             Vec::from_iter(self.sums.iter().filter_map(|at| cell(*at))),
         );
+        let is_shard = word(self.key).is_some_and(|it| it.to_lowercase().contains(".tar"));
         ensure!(
             word(self.version).is_none(),
             "a list takes all versions of a key; remove the column of versions, or name each content by its sum"
         );
         ensure!(
-            member.is_some() || !self.needs_member,
-            "a shard needs a column `member`; to erase all of it, call its column `key`"
+            self.member.is_some() || !self.has_others || !sums.is_empty() || !is_shard,
+            "a tar needs a column `member`; leave that cell empty to erase all of the tar"
         );
         let names = match member.is_some() || sums.is_empty() {
             true => Names::Key(
@@ -192,15 +200,27 @@ impl Columns {
     }
 }
 
-/// What follows a sum is left out, such as the name that `sha256sum` prints.
+/// The name beside a sum is left out, as `sha256sum` and `Get-FileHash` print it.
 fn plain_line(number: usize, text: String) -> Result<Line> {
-    let first = text
-        .trim()
+    let mut words = text
         .split([' ', '\t', ',', ';', '|'])
-        .next()
-        .unwrap_or_default();
+        .filter(|it| !it.is_empty());
+    let first = words.next().unwrap_or_default();
     let names = match sum(first) {
-        Ok(sum) => Names::Sums(vec![sum], None),
+        _ if ["SHA256", "MD5"].contains(&first) => {
+            let digits = text.rsplit_once(") = ").map(|it| it.1).or(words.next());
+            Names::Sums(vec![sum(digits.unwrap_or_default())?], None)
+        }
+        Ok(own) => {
+            let others = text
+                .split(['\t', ',', ';', '|'])
+                .skip(1)
+                .filter_map(|it| sum(it).ok());
+            Names::Sums(
+                [own].into_iter().chain(others).collect(),
+                words.next().is_none().then(|| text.clone()),
+            )
+        }
         Err(error) if first.len() >= 31 && first.bytes().all(|it| it.is_ascii_hexdigit()) => {
             return Err(error.context("if the lines are keys, put the heading `key` above them"));
         }
@@ -254,7 +274,8 @@ mod tests {
             Names::Sums(vec![MD5.into()], None),
         ];
         for text in [
-            format!("c/a,b\n{MD5}"),
+            format!("c/a,b\nMD5 (other.jpg) = {MD5}"),
+            format!("c/a,b\nAlgorithm  Hash  Path\n---------  ----  ----\nMD5  {MD5}  other.jpg"),
             format!(
                 "\r\n\"c/a,b\"\r\n;;\r\n{}  other.jpg\r\n",
                 MD5.to_uppercase()
@@ -282,7 +303,7 @@ mod tests {
             ("key,why\na,\"open\nb,c", "line 2: a quotation mark"),
             ("key,why\na,b,c", "line 2 has more cells"),
             ("md5\n1.23E+31", "line 2: a SHA-256 has"),
-            ("shard,file\n1.tar,a", "needs a column `member`"),
+            ("key,sample\n1.tar,a", "needs a column `member`"),
             ("key,version id\na,7", "all versions"),
             ("c/a\nc/b,file\nc/c", "line 1 stands above"),
             ("key,why\n,late", "line 2: it has no key"),

@@ -75,6 +75,7 @@ impl FromStr for BucketArg {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self> {
+        let text = text.strip_prefix("s3://").unwrap_or(text);
         let (name, id) = match text.split_once('#') {
             Some((name, id)) => (name, Some(id.parse()?)),
             None => (text, None),
