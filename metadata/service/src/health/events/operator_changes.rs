@@ -10,7 +10,8 @@ use metadata_audit::{audit_kind, command_outcome};
 use types::LabelCatalogue;
 
 /// The audit treats these calls as commands, but the cluster stays as it is.
-const NO_CHANGES: [&str; 3] = [
+const NO_CHANGES: [&str; 4] = [
+    destruction_calls::add_to_list::PATH,
     admin_calls::learnt_keys::PATH,
     destruction_calls::destruction_receipt::PATH,
     enrolment_calls::renew::PATH,
