@@ -3,6 +3,7 @@
 pub(crate) mod copies;
 mod list;
 mod list_file;
+mod plans;
 mod receipt;
 pub mod records;
 mod targets;
@@ -19,9 +20,10 @@ use messages::Destructions;
 use messages::destruction::{Destruction, DestructionRequest, DestructionStage, DestructionTarget};
 use messages::metadata::MetadataError;
 use messages::records::TargetOutcome;
+use plans::DeletionPlans;
 use serde_json::json;
 use std::path::PathBuf;
-use targets::{DeletionPlans, Selection};
+use targets::Selection;
 use types::NodeId;
 use versions::ChosenVersions;
 
@@ -146,7 +148,7 @@ fn plans(
     targets: &[DestructionTarget],
     chosen: &ChosenVersions,
 ) -> Result<DeletionPlans> {
-    let plans = targets::count(cluster, &chosen.with_copies(targets), after_ms)?;
+    let plans = plans::count(cluster, &chosen.with_copies(targets), after_ms)?;
     for warning in plans.warnings(targets) {
         eprintln!("strongroom: {warning}");
     }

@@ -1,8 +1,9 @@
 //! Resolves a takedown list to exact object versions, shows it, and sends it for approval.
 
 use super::list_file::{self, Line, Names};
+use super::plans::count_one;
 use super::records::search;
-use super::targets::{BucketArg, ObjectArg, count_one};
+use super::targets::{BucketArg, ObjectArg};
 use super::versions::{check_member, chosen, in_place_of_nothing};
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::label_names::{composed, decomposed};

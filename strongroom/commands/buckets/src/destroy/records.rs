@@ -1,6 +1,7 @@
 //! Records that a destruction erases from all data set versions, and `strongroom dataset where`.
 
-use super::targets::{self, ObjectArg};
+use super::plans;
+use super::targets::ObjectArg;
 use super::versions::describe;
 use anyhow::Context;
 use anyhow::Result;
@@ -223,7 +224,7 @@ pub fn locate(options: &WhereOptions) -> Result<()> {
         .ask(async |servers: &RemoteMetadata| copies_of(servers, &buckets, &record).await)?;
     let equals = equals_of(cluster, std::slice::from_ref(&record), &copies)?;
     let (last_copy, mut rows) = (copies.len(), Vec::new());
-    for (at, counted) in targets::count(cluster, &[vec![record], copies, equals].concat(), 0)?
+    for (at, counted) in plans::count(cluster, &[vec![record], copies, equals].concat(), 0)?
         .0
         .iter()
         .enumerate()
