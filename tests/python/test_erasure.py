@@ -229,8 +229,9 @@ def test_an_erasure_takes_its_versions_with_all_copies_and_nothing_else(erased):
 def test_the_receipt_says_what_was_found_afterwards(erased):
     outcomes = {path: it["outcome"] for path, it in erased.findings.items()}
     assert outcomes == {
-        "people/record": "erased",
-        "brief/key": "erased",
+        # The locked copy of twice/key has their bytes, too.
+        "people/record": "outstanding",
+        "brief/key": "outstanding",
         "logs/log": "erased",
         "twice/key": "outstanding",
         "indexed/0.tar": "erased",
