@@ -5,7 +5,7 @@
 //! waiting reads, and each gap is chosen just before its turn.
 //!
 //! A new read can still get in the way. Then the gap is divided anew, and the first call waits on a thread of its own. A read
-//! that a program needs fails only when those threads run out.
+//! that a program needs fails only while hundreds wait.
 
 use super::waiting_reads::{ReadId, WaitingReads};
 use crate::ids::{File, Inode};
@@ -13,7 +13,6 @@ use fuser::{INodeNo, Notifier};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::ops::Range;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 use std::{fs, io};
@@ -29,8 +28,8 @@ const MIN_PIECE_BYTES: u64 = 1 << 20;
 const MAX_PIECE_BYTES: u64 = 64 << 20;
 /// If a gap takes longer, a new read has locked one of its pages.
 const STUCK: Duration = Duration::from_millis(100);
-/// Tokio has 512 threads for them, for other calls, and for reads of the cache.
-const MAX_STUCK_CALLS: usize = 384;
+/// Each may hold up a call. Tokio has 512 threads for those, for other calls, and for reads of the cache.
+const MAX_SPARED_READS: usize = 384;
 
 /// The kernel holds back further read-ahead, whose pages are locked all the same. Its limit for an ordinary user depends on the
 /// host's memory, and is about 330 for each GB.
@@ -45,7 +44,6 @@ pub(super) struct Pages {
     /// Set before the first request.
     pub(super) notifier: OnceLock<Notifier>,
     waiting: Mutex<WaitingReads>,
-    stuck_calls: AtomicUsize,
     jam_cleared: Mutex<Option<Instant>>,
     /// Shared during each call. The process must not exit meanwhile: that thread may wait for its answer.
     calls: Arc<RwLock<()>>,
@@ -136,11 +134,11 @@ impl Pages {
     }
 
     async fn unblock(self: Arc<Self>, file: Inode, gap: Range<u64>, mut call: Call) {
-        let is_urgent = self.stuck_calls.fetch_add(1, Ordering::Relaxed) >= MAX_STUCK_CALLS;
         while timeout(STUCK, &mut call).await.is_err() {
-            self.waiting.lock().clear_range(file, &gap, is_urgent);
+            self.waiting
+                .lock()
+                .clear_range(file, &gap, MAX_SPARED_READS);
         }
-        self.stuck_calls.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -68,8 +68,9 @@ impl WaitingReads {
         (start < range.end).then_some(start..range.end)
     }
 
-    /// A read in this range is in the way. Unless that `is_urgent`, only read-ahead fails.
-    pub(super) fn clear_range(&mut self, file: Inode, range: &Range<u64>, is_urgent: bool) {
+    /// A read in this range is in the way. While at most `spared` reads wait, only read-ahead fails.
+    pub(super) fn clear_range(&mut self, file: Inode, range: &Range<u64>, spared: usize) {
+        let is_urgent = self.reads.len() > spared;
         let all = self.overlapping(file, range).map(|(id, _)| id);
         self.fail_cheapest(
             all.filter(|id| is_urgent || self.reads[id].is_read_ahead)
@@ -134,12 +135,12 @@ mod tests {
         let marks = |reads: &WaitingReads| ids.map(|it| reads.is_in_the_way(it));
         reads.clear_jam(4);
         assert_eq!(marks(&reads), [false, false, false]);
-        reads.clear_range(file, &(0..50), true);
+        reads.clear_range(file, &(0..50), 1);
         assert_eq!(marks(&reads), [true, false, false]);
         reads.remove(ids[0]);
-        reads.clear_range(file, &(0..50), false);
+        reads.clear_range(file, &(0..50), 2);
         assert_eq!(marks(&reads), [false, false, false]);
-        reads.clear_range(file, &(0..50), true);
+        reads.clear_range(file, &(0..50), 1);
         assert_eq!(marks(&reads), [false, true, false]);
 
         let jam = [(); 2].map(|()| reads.add(Inode(3), &(0..20), 10));
