@@ -1,4 +1,4 @@
-//! Walks over buckets, for key rotation, lifecycle rules, recoding and erasure.
+//! Walks over buckets, for key rotation, lifecycle rules and recoding.
 //!
 //! ```text
 //! offer --> queued --> walked, four at once, a page after the other --> ended

@@ -1,4 +1,5 @@
-//! Finds the keys of the copies of a whole list, in one walk through each bucket. Otherwise each record would take a walk.
+//! Finds the keys of copies, whose records have only digests. That takes a walk through their bucket, so one walk also
+//! looks for the copies of all later records of the destruction.
 
 use messages::metadata::MetadataError;
 use metadata_core::Core;
@@ -8,73 +9,108 @@ use metadata_state::queries::erasure::targets::targets_from;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, HashedObject};
 use std::collections::{BTreeMap, BTreeSet};
-use std::task::Poll;
+use tokio::time::Instant;
 use types::id::BucketId;
 use types::name::ObjectKey;
 
+type Copies = BTreeMap<BucketId, BTreeSet<HashedObject>>;
+
+/// For one destruction.
 #[derive(Default)]
 pub(super) struct CopyKeys {
-    /// Of the destruction.
-    number: u64,
-    keys: BTreeMap<HashedObject, Option<ObjectKey>>,
-    positions: BTreeMap<BucketId, ObjectKey>,
-    walked: BTreeSet<BucketId>,
+    /// The copies of later records, in the buckets that no walk has entered.
+    later: Option<Copies>,
+    found: BTreeMap<HashedObject, ObjectKey>,
+    walk: Option<KeyWalk>,
+}
+
+struct KeyWalk {
+    /// The destruction, and the record's place there.
+    at: (u64, u32),
+    /// They were in the queue before the walk began, so it cannot miss them.
+    asked: Vec<HashedObject>,
+    wanted: BTreeSet<HashedObject>,
+    after: Option<ObjectKey>,
 }
 
 impl CopyKeys {
-    /// Reads at most one page. `None`: the walk has not found the key, as that of a later copy.
+    /// The keys of some of these objects of one bucket, and nothing while the walk goes on. `None`: the bucket has no such key.
     pub(super) async fn find(
         &mut self,
         core: &Core,
-        number: u64,
-        object: HashedObject,
-    ) -> Result<Poll<Option<ObjectKey>>, MetadataError> {
-        if self.number != number {
-            let keys = core.read(move |store| all_copies(store, number)).await?;
-            *self = Self {
-                number,
-                keys,
-                ..Self::default()
-            };
-        }
-        let (bucket, known) = (object.bucket, self.keys.get(&object));
-        if known != Some(&None) || self.walked.contains(&bucket) {
-            return Ok(Poll::Ready(known.cloned().flatten()));
-        }
-        let after = self.positions.get(&bucket).cloned();
-        let (keys, next) = core
-            .read(move |store| keys_after(store, bucket, after))
-            .await?;
-        for key in keys {
-            if let Some(wanted) = self.keys.get_mut(&HashedObject::new(bucket, &key)) {
-                *wanted = Some(key);
+        at: (u64, u32),
+        objects: Vec<HashedObject>,
+        deadline: Instant,
+    ) -> Result<Vec<(HashedObject, Option<ObjectKey>)>, MetadataError> {
+        let mut walk = match self.walk.take().filter(|it| it.at == at) {
+            Some(walk) => walk,
+            None => {
+                let mut known = self.keys_of(&objects);
+                known.retain(|(_, key)| key.is_some());
+                if !known.is_empty() {
+                    return Ok(known);
+                }
+                let later = match &mut self.later {
+                    Some(later) => later,
+                    none => none.insert(core.read(move |store| renamed_copies(store, at)).await?),
+                };
+                let mut wanted = later.remove(&objects[0].bucket).unwrap_or_default();
+                wanted.extend(&objects);
+                KeyWalk {
+                    at,
+                    asked: objects,
+                    wanted,
+                    after: None,
+                }
+            }
+        };
+        loop {
+            let (bucket, after) = (walk.asked[0].bucket, walk.after.take());
+            let page = core
+                .read(move |store| keys_after(store, bucket, after))
+                .await;
+            // The next walk has to look for the later copies again.
+            let (keys, next) = page.inspect_err(|_| self.later = None)?;
+            for key in keys {
+                let object = walk.wanted.take(&HashedObject::new(bucket, &key));
+                self.found.extend(object.map(|it| (it, key)));
+            }
+            if next.is_none() || walk.wanted.is_empty() {
+                return Ok(self.keys_of(&walk.asked));
+            }
+            walk.after = next;
+            if Instant::now() >= deadline {
+                self.walk = Some(walk);
+                return Ok(Vec::new());
             }
         }
-        self.walked.extend(next.is_none().then_some(bucket));
-        self.positions.extend(next.map(|key| (bucket, key)));
-        Ok(Poll::Pending)
+    }
+
+    fn keys_of(&self, objects: &[HashedObject]) -> Vec<(HashedObject, Option<ObjectKey>)> {
+        Vec::from_iter(objects.iter().map(|it| (*it, self.found.get(it).cloned())))
     }
 }
 
-fn all_copies(
-    store: &Store,
-    number: u64,
-) -> Result<BTreeMap<HashedObject, Option<ObjectKey>>, StoreError> {
-    let mut all = BTreeMap::new();
-    if let Some(row) = DESTRUCTIONS.get(store, &number)? {
-        for found in targets_from(store, &row, row.gone) {
-            let (_, record) = found?;
-            let mut search = CopySearch::new(&record);
-            search.step(store, &record)?;
-            all.extend(search.objects.iter().map(|(it, _)| {
-                (
-                    HashedObject {
-                        bucket: it.bucket,
-                        digest: it.digest,
-                    },
-                    None,
-                )
-            }));
+/// The first copies of each record after this one, unless they have its key.
+fn renamed_copies(store: &Store, (number, index): (u64, u32)) -> Result<Copies, StoreError> {
+    let mut all = Copies::new();
+    let Some(row) = DESTRUCTIONS.get(store, &number)? else {
+        return Ok(all);
+    };
+    for found in targets_from(store, &row, index + 1) {
+        let (_, target) = found?;
+        let Some((key, _)) = target.record() else {
+            continue;
+        };
+        let mut search = CopySearch::new(&target);
+        search.step(store, &target)?;
+        for (copy, _) in search.objects {
+            let (bucket, digest) = (copy.bucket, copy.digest);
+            if digest != HashedObject::new(bucket, key).digest {
+                all.entry(bucket)
+                    .or_default()
+                    .insert(HashedObject { bucket, digest });
+            }
         }
     }
     Ok(all)

@@ -2,34 +2,22 @@
 
 use super::Destructions;
 use super::copy_keys::CopyKeys;
+use crate::side_by_side::side_by_side;
 use crate::transfers::outgoing_requests::counterparts;
-use crate::walker::{Page, Walker, Walks};
 use messages::metadata::MetadataError;
 use metadata_state::command::{Command, DeleteTarget, EraseStep, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;
-use metadata_state::queries::erasure::keys_after;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
 use metadata_state::queries::transfers::versions_of_bucket;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, HashedObject, HeadRow};
-use std::collections::BTreeSet;
-use std::task::Poll;
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::name::ObjectKey;
 
 /// Most copies whose keys one walk through a bucket looks for.
 const MAX_WANTED: usize = 10_000;
-
-/// A walk through a bucket for the keys of copies. Their records have only digests.
-pub(super) struct KeyWalk {
-    /// The destruction, and the record's place there.
-    at: (u64, u32),
-    bucket: BucketId,
-    wanted: BTreeSet<[u8; 32]>,
-    after: Option<ObjectKey>,
-}
 
 enum LeaderStep {
     Erase {
@@ -47,7 +35,7 @@ impl Destructions {
     /// Takes one step. Returns whether there was one.
     pub(super) async fn erasure_step(
         &self,
-        (walker, listed): &mut (Walker<KeyWalk>, CopyKeys),
+        keys: &mut CopyKeys,
         deadline: Instant,
     ) -> Result<bool, MetadataError> {
         let Some((due, step)) = self.core.read(next_step).await? else {
@@ -78,27 +66,12 @@ impl Destructions {
                 self.hasten(&due).await?;
             }
             LeaderStep::Name(objects) => {
-                let object = objects[0];
-                if due.is_listed {
-                    match listed.find(&self.core, due.at.0, object).await? {
-                        Poll::Pending => return Ok(true),
-                        Poll::Ready(None) => {}
-                        Poll::Ready(key) => {
-                            return self
-                                .propose_erasure(EraseStep::Name { object, key })
-                                .await
-                                .map(|()| true);
-                        }
-                    }
-                }
-                walker.offer(&[object.bucket]);
-                let search = KeySearch {
-                    destructions: self,
-                    at: due.at,
-                    objects,
-                };
-                walker.round(&search, deadline).await;
-                walker.check()?;
+                let found = keys.find(&self.core, due.at, objects, deadline).await?;
+                side_by_side(&found, |(object, key)| {
+                    let (object, key) = (*object, key.clone());
+                    self.propose_erasure(EraseStep::Name { object, key })
+                })
+                .await?;
             }
         }
         Ok(true)
@@ -135,63 +108,6 @@ impl Destructions {
             .propose_transfer(TransferCommand::Erase(step))
             .await
             .map(drop)
-    }
-}
-
-/// The search for the keys of these copies.
-struct KeySearch<'a> {
-    destructions: &'a Destructions,
-    at: (u64, u32),
-    objects: Vec<HashedObject>,
-}
-
-impl Walks for KeySearch<'_> {
-    type Cursor = KeyWalk;
-    type Walk = KeyWalk;
-
-    async fn begin_round(
-        &self,
-        bucket: BucketId,
-        last: Option<Self::Cursor>,
-    ) -> Result<Option<Self::Walk>, MetadataError> {
-        let objects = self.objects.iter().filter(|object| object.bucket == bucket);
-        let new = || KeyWalk {
-            at: self.at,
-            bucket,
-            wanted: objects.map(|object| object.digest).collect(),
-            after: None,
-        };
-        Ok(Some(
-            last.filter(|last| last.at == self.at).unwrap_or_else(new),
-        ))
-    }
-
-    async fn page(&self, walk: &mut Self::Walk) -> Result<Page, MetadataError> {
-        let name = |object, key| {
-            self.destructions
-                .propose_erasure(EraseStep::Name { object, key })
-        };
-        let (bucket, after) = (walk.bucket, walk.after.take());
-        let read = move |store: &Store| keys_after(store, bucket, after);
-        let (keys, next) = self.destructions.core.read(read).await?;
-        for key in keys {
-            let object = HashedObject::new(bucket, &key);
-            if walk.wanted.remove(&object.digest) {
-                name(object, Some(key)).await?;
-            }
-        }
-        if next.is_some() && !walk.wanted.is_empty() {
-            walk.after = next;
-            return Ok(Page::More);
-        }
-        for digest in std::mem::take(&mut walk.wanted) {
-            name(HashedObject { bucket, digest }, None).await?;
-        }
-        Ok(Page::Last)
-    }
-
-    async fn end_round(&self, walk: Self::Walk) -> Result<Self::Cursor, MetadataError> {
-        Ok(walk)
     }
 }
 

@@ -6,10 +6,8 @@
 
 use super::Destructions;
 use super::copy_keys::CopyKeys;
-use super::erasure::KeyWalk;
 use super::remains::Remains;
 use crate::transfers::held_requests::Noting;
-use crate::walker::Walker;
 use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::destruction::DestructionTarget;
@@ -40,7 +38,7 @@ pub(super) struct UnsealedTarget {
 #[derive(Default)]
 pub(crate) struct TargetSearch {
     copies: Option<((u64, u32), CopySearch)>,
-    keys: (Walker<KeyWalk>, CopyKeys),
+    keys: CopyKeys,
     noting: Option<Noting>,
     /// The place of the first target whose versions are not noted.
     unnoted: Option<u32>,
