@@ -23,6 +23,10 @@ def deliver(hall, files):
     hall.run("strongroom dataset import delivery s3://corpus --tag v1")
 
 
+def deletions(hall, key):
+    return hall.run(f"strongroom audit report --object corpus/{key}").count("has deleted it")
+
+
 @pytest.fixture
 def halls(tmp_path):
     with two_halls(tmp_path) as both:
@@ -73,7 +77,17 @@ def test_one_receipt_gives_the_outcome_of_each_line(halls):
     left = a.state("work")
     assert sorted(left) == ["1.tar", "2.tar", "stays"]
     assert [left[it]["Body"].count(RECORD) for it in ("1.tar", "2.tar")] == [0, 1]
-    assert "has deleted it" in a.run("strongroom audit report --object corpus/by-sha")
+    assert deletions(a, "by-sha") == 1
+
+
+def test_the_audit_has_what_a_cancelled_list_has_erased(halls):
+    a, _ = halls
+    deliver(a, {"a": b"1", "b.tar": shard({"a.jpg": RECORD}), "c": b"2"})
+    (a.desk / "order.csv").write_text("key,member\na\nb.tar,a.jpg\nc")
+    a.both(f"{BEGIN} --after 0m --in corpus --erase-list order.csv")
+    wait_until(lambda: "dataset redact" in a.run("strongroom destroy status"))
+    a.run(f"strongroom destroy cancel {a.json('strongroom destroy status')[-1]['number']}")
+    assert [deletions(a, key) for key in ("a", "b.tar", "c")] == [1, 0, 0]
 
 
 @pytest.mark.parametrize("is_on_media", [False, True])

@@ -21,11 +21,11 @@ use crate::state::{Audit, CallAudit};
 use crate::subject::{CallSubject, audit_kind, audit_rule};
 use ca::{Identity, Role};
 use messages::calls::response_error;
+use messages::destruction::DestructionTarget;
 use messages::find_call;
 use messages::metadata::MetadataError;
 use messages::service::AuditRule;
 use messages::sign_in::SignedIn;
-use messages::takedown::PAGE_ENTRIES;
 use messages::trail::{AuditKind, AuditRecord};
 use metadata_trail::{Allowance, AuditTrail, TrailError};
 use parking_lot::Mutex;
@@ -384,10 +384,17 @@ impl Audit {
         }
     }
 
-    /// Records that a destruction has deleted its targets.
-    pub async fn record_deleted_targets(&self, number: u64) {
+    /// Records that a destruction has deleted these targets.
+    ///
+    /// # Errors
+    /// When the trail cannot be written.
+    pub async fn record_deleted_targets(
+        &self,
+        number: u64,
+        targets: Vec<DestructionTarget>,
+    ) -> Result<(), MetadataError> {
         let Some(recorder) = self.active_audit().await else {
-            return;
+            return Ok(());
         };
         let common = AuditRecord {
             kind: AuditKind::Command,
@@ -395,19 +402,9 @@ impl Audit {
             caller: recorder.own_name(),
             ..AuditRecord::default()
         };
-        let recorded = async {
-            let text = format!("destruction {number} has deleted it");
-            let named = self.core.named_targets(number).await?;
-            for page in named.targets.chunks(PAGE_ENTRIES) {
-                let subjects = of_targets(page.iter().map(|it| it.target.clone()).collect(), &text);
-                let records = recorder.records_of(self, &common, subjects).await?;
-                recorder.append(&records).await?;
-            }
-            Ok::<_, MetadataError>(())
-        };
-        if let Err(error) = recorded.await {
-            tracing::warn!(number, %error, "the audit has the request for a destruction, but not when it deleted");
-        }
+        let subjects = of_targets(targets, &format!("destruction {number} has deleted it"));
+        let records = recorder.records_of(self, &common, subjects).await?;
+        recorder.append(&records).await
     }
 
     /// Completes the record of a call. Returns the encoded answer that may leave: an error if this one is not recorded.

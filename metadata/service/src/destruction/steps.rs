@@ -67,7 +67,6 @@ enum DestructionStep {
     AwaitSweep,
     Begin {
         number: u64,
-        has_list: bool,
     },
     Replace {
         ring: u32,
@@ -96,6 +95,7 @@ impl Job<Destructions> for Destruction {
         let Some(step) = step else {
             return Ok(Outcome::Idle);
         };
+        let _recorded = destructions.record_deleted().await;
         match step {
             DestructionStep::Wait(reason) => return Ok(Outcome::waiting(reason)),
             DestructionStep::Delete { number } => {
@@ -121,10 +121,7 @@ impl Job<Destructions> for Destruction {
             DestructionStep::AwaitSweep => {
                 turn.report("the rows of deleted buckets are being removed")
             }
-            DestructionStep::Begin { number, has_list } => {
-                if has_list {
-                    destructions.record_deleted(number).await;
-                }
+            DestructionStep::Begin { number } => {
                 destructions.begin_destruction_of_keys(number).await?;
                 return Ok(Outcome::waiting(NO_RING_KEY));
             }
@@ -291,10 +288,7 @@ fn step_before_beginning(
     } else if has_rows_of_deleted_buckets(store)? {
         DestructionStep::AwaitSweep
     } else {
-        DestructionStep::Begin {
-            number,
-            has_list: row.list.is_some(),
-        }
+        DestructionStep::Begin { number }
     })
 }
 
