@@ -226,7 +226,7 @@ pub const WIDE_ERASURES: u32 = 10;
 /// Buckets count their erasures.
 pub const ERASURE_COUNTS: u32 = 10;
 /// A destruction may have a list of records.
-pub const TAKEDOWN_LISTS: u32 = 10;
+pub const TAKEDOWN_LISTS: u32 = messages::takedown::LIST_LEVEL;
 
 /// The level of the cluster half.
 ///

@@ -5,7 +5,7 @@ use super::copy_keys::CopyKeys;
 use crate::side_by_side::side_by_side;
 use crate::transfers::outgoing_requests::counterparts;
 use messages::metadata::MetadataError;
-use metadata_state::command::{Command, DeleteTarget, EraseStep, TransferCommand};
+use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
@@ -63,7 +63,6 @@ impl Destructions {
                 if is_kept {
                     self.replace_version((bucket, &key), version, None).await?;
                 }
-                self.hasten(&due).await?;
             }
             LeaderStep::Name(objects) => {
                 let found = keys.find(&self.core, due.at, objects, deadline).await?;
@@ -75,16 +74,6 @@ impl Destructions {
             }
         }
         Ok(true)
-    }
-
-    /// Moves a list on at once, if nothing else of this record is left. Looking first would take as long.
-    pub(super) async fn hasten(&self, due: &DueErasure) -> Result<(), MetadataError> {
-        if due.is_listed {
-            self.core
-                .propose_raw(Command::DeleteTarget(DeleteTarget { number: due.at.0 }))
-                .await?;
-        }
-        Ok(())
     }
 
     pub(crate) async fn erasure_count(

@@ -128,8 +128,7 @@ impl Destructions {
             self.transfers.forget_held(due.at, verdict.version).await?;
         }
         self.propose_erasure(EraseStep::Judge { object, verdict })
-            .await?;
-        self.hasten(&due).await
+            .await
     }
 }
 

@@ -5,12 +5,13 @@
 use super::{ApplyError, ApplyResult, cluster, level_checks, namespace};
 use crate::command::DeleteTarget;
 use crate::feature_level;
+use crate::queries::erasure::queue::due_erasure;
 use crate::queries::erasure::targets::next_target;
 use crate::reply::Reply;
 use crate::store::txn::Txn;
 
-/// Most steps of a list in one command. Most steps change three rows.
-const LIST_STEPS: usize = 8;
+/// Most further steps of a list in one command. Most steps change three rows.
+const LIST_STEPS: usize = 7;
 
 /// Deletes as much as one command may. Repeating it goes on. When everything is gone, it takes the names
 /// of deleted buckets out of stored answers.
@@ -23,10 +24,18 @@ pub(super) fn apply(txn: &mut Txn<'_>, command: DeleteTarget) -> ApplyResult {
         namespace::recoding::rewind_walks(txn)?;
         return Ok(Reply::Done);
     }
-    for done in 0..row.list.map_or(1, |_| LIST_STEPS) {
-        match step(txn, command.number) {
-            Err(ApplyError::Refused(_)) if done > 0 => break,
-            taken => taken?,
+    step(txn, command.number)?;
+    move_list_on(txn)
+}
+
+/// Takes the steps of a list that need nobody. Each command of an erasure ends with this, which saves one for each record.
+pub(super) fn move_list_on(txn: &mut Txn<'_>) -> ApplyResult {
+    if let Some(due) = due_erasure(txn)?.filter(|it| it.is_listed) {
+        for _ in 0..LIST_STEPS {
+            match step(txn, due.at.0) {
+                Err(ApplyError::Refused(_)) => break,
+                taken => taken?,
+            }
         }
     }
     Ok(Reply::Done)

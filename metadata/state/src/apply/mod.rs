@@ -20,7 +20,7 @@ mod relabel;
 mod rows_ahead;
 mod transfers;
 
-use crate::command::{BatchedCommand, Command, Proposal};
+use crate::command::{BatchedCommand, Command, Proposal, TransferCommand};
 use crate::feature_level;
 use crate::reply::TransferRefusal;
 use crate::reply::{Refusal, Reply};
@@ -85,6 +85,10 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
         Command::DeleteTarget(command) => destruction_targets::apply(txn, *command),
         Command::RemoveGroups(groups) => cluster::group_removal::apply(txn, groups),
         Command::Batch(commands) => apply_batch(txn, commands),
+        Command::Transfer(command @ (TransferCommand::Erase(_) | TransferCommand::Replace(_))) => {
+            transfers::apply(txn, proposal.wall, command)
+                .and_then(|_| destruction_targets::move_list_on(txn))
+        }
         Command::Transfer(command) => transfers::apply(txn, proposal.wall, command),
     };
     into_reply(result)
