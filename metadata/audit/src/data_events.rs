@@ -12,7 +12,7 @@ use messages::metadata::{
 };
 use messages::metadata_calls::{
     begin_export, confirm_export, copy_object, copy_part, drop_dataset, name_dataset,
-    name_described_dataset, open_import, raise_label,
+    name_described_dataset, open_import, raise_label, set_object_acl,
 };
 use messages::service::AuditRule;
 use messages::site_calls::{add_site, approve_export};
@@ -23,6 +23,7 @@ use metadata_state::queries::versions::find_object;
 use metadata_state::tables::DESTRUCTIONS;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use types::acl::{Acl, Grantee};
 use types::id::TransferId;
 use types::{BucketId, ClusterId, Label, codec};
 
@@ -182,6 +183,11 @@ impl Audit {
                 );
                 return Ok(());
             }
+            set_object_acl::PATH => {
+                let acl = decode::<set_object_acl::Arguments>(body)?.request.acl;
+                first.text = grants(acl.unwrap_or_default());
+                return Ok(());
+            }
             rotate_key::PATH => {
                 first.bucket = Some(decode::<rotate_key::Arguments>(body)?.bucket);
                 "replaces the key of the bucket".clone_into(&mut first.text);
@@ -271,6 +277,18 @@ fn whole(bucket: BucketId, text: String) -> CallSubject {
         text,
         ..CallSubject::default()
     }
+}
+
+fn grants(acl: Acl) -> String {
+    let grants = acl.0.into_iter().map(|(to, permission)| match to {
+        Grantee::User(id) => format!(", {permission:?} to the user {}", id.escape_debug()),
+        Grantee::AuthenticatedUsers => format!(", {permission:?} to all who sign requests"),
+        _ => format!(", {permission:?} to everybody"),
+    });
+    format!(
+        "grants FullControl to the owner{}",
+        String::from_iter(grants)
+    )
 }
 
 fn with_reason(text: String, reason: &str) -> String {
