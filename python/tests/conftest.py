@@ -13,7 +13,7 @@ import pytest
 from fake import Store, serve
 from relays import NAME, Relay, relays_to
 
-from strongroom import Client, client, outage
+from strongroom import Client, client, outage, split_files
 from strongroom.gateways import balancer, connections, gateway
 
 # `datasets` would report every use to the servers of Hugging Face.
@@ -35,6 +35,7 @@ def store(monkeypatch: pytest.MonkeyPatch) -> Iterator[Store]:
     monkeypatch.setattr(client, "_without_batches", {})
     monkeypatch.setattr(client, "_reached", set())
     monkeypatch.setattr(client, "_defaults", WeakValueDictionary())
+    monkeypatch.setattr(split_files, "_by_split", {})
     monkeypatch.setattr(outage, "LONGEST_PAUSE", 0.01)
     monkeypatch.setattr(outage, "FIRST_PAUSE", 0.01)
     with serve() as store:

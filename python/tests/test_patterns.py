@@ -111,13 +111,15 @@ def test_objects_names_or_leaves_out_what_is_no_data(
         (Objects, "d/[^a].jsonl", "^ a", 1),
     ],
 )
-def test_a_split_of_an_earlier_release_resumes_with_a_list(
+def test_an_earlier_split_needs_a_list_once_validation_was_read(
     store: Store, source: Any, pattern: str, names: str, validation: float
 ) -> None:
     put(store, [f"d/{name}.jsonl" for name in (".a", "^", "a", "b", "e/a")])
     keys = [f"d/{name}.jsonl" for name in names.split()]
     training, _ = source("corpus", keys).split(validation)
     record = course.record_of(training) | {"at": "the pattern"}
-    with pytest.raises(ChangedDataError, match=r"release 0\.4.*list of those keys"):
-        course.restored(source("corpus", pattern).split(validation)[0], record)
+    given, held = source("corpus", pattern).split(validation)
+    held.read([0])
+    with pytest.raises(ChangedDataError, match=r"release 0\.4.*already read.*list"):
+        course.restored(given, record)
     assert course.restored(training, record) is training

@@ -24,6 +24,7 @@ from strongroom.source import (
     Source,
     Undecodable,
     address_of,
+    changed_splits,
     contents_of,
     in_order,
     name_of,
@@ -31,6 +32,7 @@ from strongroom.source import (
     poor_order_of,
     reads_of_draws,
     sample_bytes_of,
+    splits_of,
     versions_of,
 )
 
@@ -48,6 +50,8 @@ class Mixture(Source[Any]):
     no sample before it has given all others, and goes on in the next epoch where it stopped.
     With `numbered`, a sample is a pair: the number of its source, and the source's sample.
     """
+
+    _changed_splits = 0
 
     def __init__(
         self,
@@ -78,14 +82,18 @@ class Mixture(Source[Any]):
             self._arrange(self.sources, version=1)
 
     def __len__(self) -> int:
-        return self.recipe.length
+        return self._current().recipe.length
 
     @property
     def address(self) -> str:
         return "a mixture"
 
-    @cached_property
+    @property
     def fingerprint(self) -> str:
+        return self._current()._fingerprint
+
+    @cached_property
+    def _fingerprint(self) -> str:
         sources = [str(source.fingerprint) for source in self.sources]
         later = [list(stage) for stage in self._stages[1:]]
         return _digest(["mixture 1", len(self), self.weights, self._lengths, sources, *later])
@@ -94,8 +102,12 @@ class Mixture(Source[Any]):
     def sample_bytes(self) -> int | None:
         return sample_bytes_of(self.sources)
 
-    @cached_property
+    @property
     def contents(self) -> str:
+        return self._current()._contents
+
+    @cached_property
+    def _contents(self) -> str:
         words = list(filter(None, map(contents_of, self.sources)))
         return " ".join(_digest([each[at] for each in words]) for at in (0, -1) if words)
 
@@ -169,7 +181,7 @@ class Mixture(Source[Any]):
                 source = self.members[member][turns(member, stage).place(before)[0]]
             return Draw(source, order_of_pass(member, number)(within))
 
-        first = self.recipe.number(epoch, 0)
+        first = self._current().recipe.number(epoch, 0)
         draws = self.recipe.draws(self.seed_of_turns(seed))
         return draw
 
@@ -200,12 +212,19 @@ class Mixture(Source[Any]):
                 source = self.sources[member[0]]
                 yield from source._leaves() if isinstance(source, Mixture) else [source]
 
+    def _current(self) -> Mixture:
+        if self._changed_splits != changed_splits(self):
+            self._arrange(self.sources, self._version, self.members)
+        return self
+
     def _arrange(
         self, sources: list[Samples[Any]], version: int, members: list[list[int]] | None = None
     ) -> None:
-        for cached in ("fingerprint", "contents"):
+        for cached in ("_fingerprint", "_contents"):
             vars(self).pop(cached, None)
         self.sources, self._version = sources, version
+        self._splits = [files for source in sources for files in splits_of(source)]
+        self._changed_splits = changed_splits(self)
         self._lengths = [len(source) for source in sources]
         apart = [[number] for number in range(len(sources))]
         self.members = members or apart

@@ -103,11 +103,14 @@ class Objects(Source[Object]):
     def pinned(self, pin: Any) -> Objects | None:
         count, word, identity = pin if len(pin) == 3 else (0, "", "")
         found = self._among(self.reopened() if count > len(self) else self, count, word, identity)
-        if found is None and self._listed and WILDCARD.search(self._listed[0]):
-            earlier = copy.copy(self)
-            earlier._is_earlier = True
-            return self._among(earlier.reopened(), count, word, identity)
-        return found
+        return found or self._among(self._as_earlier(), count, word, identity)
+
+    def _as_earlier(self) -> Objects | None:
+        if not (self._listed and WILDCARD.search(self._listed[0])):
+            return None
+        earlier = copy.copy(self)
+        earlier._is_earlier = True
+        return earlier.reopened()
 
     @staticmethod
     def _among(now: Objects | None, count: int, word: str, identity: str) -> Objects | None:

@@ -11,6 +11,7 @@ from strongroom.errors import ErasedError
 from strongroom.order import Permutation
 from strongroom.part import Part
 from strongroom.reads import Reads, run, together
+from strongroom.split_files import SplitFiles
 
 S = TypeVar("S")
 Order = Callable[[int], Any]
@@ -62,6 +63,8 @@ class Source(ABC, Generic[S]):
     """Whether its order depends on `Ordering.batch_size` and `Ordering.readers`."""
     _is_earlier = False
     """Its patterns select as release 0.4 did, for a run that has begun with it."""
+    _splits: Sequence[SplitFiles] = ()
+    """The state of another data set can change the files of these splits in it."""
 
     @abstractmethod
     def __len__(self) -> int: ...
@@ -142,6 +145,10 @@ class Source(ABC, Generic[S]):
         """The source with the files that are there now, if it can get further ones."""
         return None
 
+    def _as_earlier(self) -> Source[S] | None:
+        """The source with the files that its patterns select by the rules of release 0.4."""
+        return None
+
     def file_marks(self, count: int | None) -> Iterable[str]:
         """Words that the same files have in any source: of `count` files far apart, or of all."""
         return ()
@@ -191,6 +198,15 @@ def poor_order_of(samples: Samples[Any], ordering: Ordering) -> str | None:
 
 def address_of(samples: Samples[Any]) -> str:
     return samples.address if isinstance(samples, Source) else ""
+
+
+def splits_of(samples: Samples[Any]) -> Sequence[SplitFiles]:
+    return samples._splits if isinstance(samples, Source) else ()
+
+
+def changed_splits(samples: Samples[Any]) -> int:
+    """When this number grows, a cached length or fingerprint is out of date."""
+    return sum(files.are_earlier for files in splits_of(samples))
 
 
 def short_digest(text: str) -> str:

@@ -80,14 +80,13 @@ def reopen_index(index: Index) -> Index:
     return new
 
 
-def indexes_to_resume(index: Index, shards: int) -> Iterator[Index]:
-    """The indexes that may have the files of a run with so many shards."""
-    # Another process may have seen more files.
-    yield reopen_index(index) if shards > index.head.shards else index
+def index_by_earlier_rules(index: Index) -> Index | None:
+    """Of the files that its patterns select by the rules of release 0.4."""
     if any(map(WILDCARD.search, index.named)):
         named = EarlierNames(index.named)
         with suppress(FileNotFoundError):
-            yield _selected_index(index.kind, index.folder.origin, named, index.use_stored)
+            return _selected_index(index.kind, index.folder.origin, named, index.use_stored)
+    return None
 
 
 def named_index(

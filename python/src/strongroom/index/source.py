@@ -7,8 +7,7 @@ from collections.abc import Iterable
 from typing import Any, TypeVar
 
 from strongroom.index.lookup import Index
-from strongroom.index.opening import indexes_to_resume, reopen_index
-from strongroom.index.patterns import EarlierNames
+from strongroom.index.opening import index_by_earlier_rules, reopen_index
 from strongroom.index.pins import added_units, earlier_index, marks_of
 from strongroom.part import Part, Ranges
 from strongroom.source import Source, short_digest
@@ -49,14 +48,24 @@ class IndexedSource(Source[S]):
     def pinned(self, pin: Any) -> IndexedSource[S] | None:
         if len(pin) != 3:
             return None
-        shards, word, identity = pin
-        for index in indexes_to_resume(self._index, shards):
-            found = earlier_index(index, shards, word)
-            source = None if found is None else self._with_index(found)
-            if source and short_digest(source._order_identity()) == identity:
-                source._is_earlier = isinstance(index.named, EarlierNames)
-                return source
-        return None
+        # Another process may have seen more files.
+        index = reopen_index(self._index) if pin[0] > self._index.head.shards else self._index
+        found = self._among(index, *pin)
+        if found is None and (earlier := self._as_earlier()):
+            return earlier._among(earlier._index, *pin)
+        return found
+
+    def _among(self, index: Index, shards: int, word: str, order: str) -> IndexedSource[S] | None:
+        found = earlier_index(index, shards, word)
+        source = None if found is None else self._with_index(found)
+        return source if source and short_digest(source._order_identity()) == order else None
+
+    def _as_earlier(self) -> IndexedSource[S] | None:
+        if (index := index_by_earlier_rules(self._index)) is None:
+            return None
+        earlier = self._with_index(index)
+        earlier._is_earlier = True
+        return earlier
 
     def reopened(self) -> IndexedSource[S] | None:
         return self._with_index(reopen_index(self._index))

@@ -13,7 +13,7 @@ from typing import Any
 from strongroom import course
 from strongroom.errors import ChangedDataError
 from strongroom.mixture import Mixture
-from strongroom.source import Ordering, Samples, in_order, short_digest
+from strongroom.source import Ordering, Samples, changed_splits, in_order, short_digest
 from strongroom.torch.mailbox import Noticeboard
 
 BOARD_BYTES = 64 << 10
@@ -21,6 +21,8 @@ SOURCE_BYTES = 1 << 10
 
 
 class RunSamples:
+    _changed_splits = 0
+
     def __init__(self, given: Samples[Any]) -> None:
         self._given = given
         sources = len(given.sources) if isinstance(given, Mixture) else 1
@@ -57,7 +59,9 @@ class RunSamples:
 
     def record(self) -> tuple[str, bool]:
         """Of the last samples, as JSON, and whether it `is_plain`."""
-        if self._record is None:
+        changed = changed_splits(self._samples)
+        if self._record is None or changed != self._changed_splits:
+            self._changed_splits = changed
             record = course.record_of(self._samples)
             self._record = json.dumps(record, separators=(",", ":")), course.is_plain(record)
         return self._record
