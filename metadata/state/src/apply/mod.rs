@@ -85,7 +85,12 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
         Command::DeleteTarget(command) => destruction_targets::apply(txn, *command),
         Command::RemoveGroups(groups) => cluster::group_removal::apply(txn, groups),
         Command::Batch(commands) => apply_batch(txn, commands),
-        Command::Transfer(command @ (TransferCommand::Erase(_) | TransferCommand::Replace(_))) => {
+        Command::Transfer(command)
+            if matches!(
+                **command,
+                TransferCommand::Erase(_) | TransferCommand::Replace(_)
+            ) =>
+        {
             transfers::apply(txn, proposal.wall, command)
                 .and_then(|_| destruction_targets::move_list_on(txn))
         }
