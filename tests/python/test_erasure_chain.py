@@ -66,7 +66,12 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
         fill(a, "corpus", {"forked": b"1", "onward": b"2", "stays": b"3"})
         publish("v1")
         b.run("strongroom dataset fork s3://corpus v1 s3://work")
-        assert "--dataset work" in b.run("strongroom audit report --object corpus/forked --reads")
+        b.s3.get_object(Bucket="work", Key="forked")["Body"].read()
+        report = "strongroom audit report --reads"
+        assert "work/forked" in b.run(f"{report} --object corpus/forked")
+        assert "corpus--v1/forked" in b.run(f"{report} --object work/forked --full")
+        said = b.run(f"{report} --dataset work")
+        assert ("--dataset corpus" in said, f"site {c.name}" in said) == (True, True)
         b.s3.delete_object(Bucket="work", Key="onward")
         for key in ("forked", "onward"):
             a.s3.delete_object(Bucket="corpus", Key=key)

@@ -1,6 +1,6 @@
 //! `strongroom destroy`: destroys what was deleted, for good. Two operators run the same command.
 
-pub(crate) mod copies;
+mod copies;
 mod list;
 mod list_file;
 mod plans;
@@ -9,6 +9,7 @@ pub mod records;
 mod targets;
 mod versions;
 
+use crate::whereabouts::equals_of;
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use cli::output::display::{date, table};
@@ -160,7 +161,10 @@ fn show_plan(cluster: &Cluster, after_ms: u64, selection: &Selection) -> Result<
     let plans = plans(cluster, after_ms, &targets, &chosen)?;
     let copies = copies::find(cluster, &chosen.with_copies(&targets))?;
     if targets.iter().any(DestructionTarget::is_record) {
-        for equal in records::equals_of(cluster, &targets, &chosen.with_copies(&targets))? {
+        let known = chosen.with_copies(&targets);
+        let equals =
+            async |servers: &RemoteMetadata| equals_of(servers, &targets, &known, None).await;
+        for equal in cluster.ask(equals)? {
             let version = equal.versions()[0];
             eprintln!(
                 "strongroom: {equal} has the same bytes in its version {version}. Unless you name it too, it stays, and the receipt calls it outstanding"

@@ -5,6 +5,7 @@
 //! site/                  other sites, and what may leave for them
 //! destroy.rs, destroy/   destroys deleted data, and shows the receipt
 //! audit/                 who has read or changed what
+//! whereabouts.rs         where data has gone, for all of these
 //! ```
 
 // For its `eprintln!`, which escapes what could steer a terminal.
@@ -17,3 +18,4 @@ mod bucket_release;
 pub mod destroy;
 pub mod relabel;
 pub mod site;
+mod whereabouts;

@@ -1,6 +1,6 @@
 //! `strongroom bucket relabel`: gives a bucket another label.
 
-use crate::destroy::copies::find_one;
+use crate::whereabouts::{BRIEFLY, Whereabouts, whole};
 use anyhow::Result;
 use cli::client::buckets::all_buckets;
 use cli::client::label_names::{LabelArg, names_at};
@@ -8,8 +8,6 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
 use messages::LabelNames;
-use messages::MetadataService;
-use messages::destruction::DestructionTarget;
 use messages::labels::{Relabel, Relabelled};
 use messages::metadata::Bucket;
 use serde_json::json;
@@ -32,16 +30,11 @@ pub(crate) async fn run(
         reason,
     };
     let relabelled = servers.relabel(change).await?;
-    if matches!(relabelled, Relabelled::Done) && !bucket.label.dominates(&to) {
-        match servers.bucket_transfers(bucket.id).await {
-            Ok(sent) => warn_of_copies(sent.exports.into_iter().map(|it| it.site)),
-            Err(error) => {
-                eprintln!("other sites may have the bucket under its lower label: {error}")
-            }
-        }
-        if let Err(error) = warn_of_forks(servers, bucket, &to).await {
-            eprintln!("other buckets may have copies under the lower label: {error:#}");
-        }
+    if matches!(relabelled, Relabelled::Done)
+        && !bucket.label.dominates(&to)
+        && let Err(error) = warn_of_lower_labels(servers, bucket, &to).await
+    {
+        eprintln!("other buckets and sites may have the data under the lower label: {error:#}");
     }
     if json {
         let is_waiting = matches!(relabelled, Relabelled::Waiting { .. });
@@ -60,30 +53,24 @@ pub(crate) async fn run(
     })
 }
 
-async fn warn_of_forks(servers: &RemoteMetadata, bucket: &Bucket, label: &Label) -> Result<()> {
-    let whole = DestructionTarget::Bucket {
-        id: bucket.id,
-        name: bucket.name.clone(),
-    };
-    let all = all_buckets(servers).await?;
-    for fork in find_one(servers, &whole).await? {
+async fn warn_of_lower_labels(
+    servers: &RemoteMetadata,
+    bucket: &Bucket,
+    label: &Label,
+) -> Result<()> {
+    let (all, target) = (all_buckets(servers).await?, whole(bucket));
+    let found = Whereabouts::of(servers, &all, &target, BRIEFLY).await?;
+    for other in found.all() {
         if all
             .iter()
-            .any(|it| it.id == fork.id && !it.label.dominates(label))
+            .any(|it| other.is_bucket(it.id) && !it.label.dominates(label))
         {
             eprintln!(
-                "WARNING: the bucket {fork} has copies of this data, and keeps its own label. Raise that, too"
+                "WARNING: the {other} shares data with this bucket, and keeps its own label. Raise that, too"
             );
         }
-        warn_of_copies(
-            servers
-                .bucket_transfers(fork.id)
-                .await?
-                .exports
-                .into_iter()
-                .map(|it| it.site),
-        );
     }
+    warn_of_copies(found.sites(servers, &target).await?.into_iter());
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 mod checkpoints;
 mod owner_report;
 mod reader;
+mod related;
 mod report;
 
 use anyhow::Result;

@@ -39,8 +39,8 @@ pub(super) enum Purpose<'a> {
     Verify { after: &'a Checkpoints },
     /// To find records by the indexes.
     Search(&'a AuditFilter),
-    /// To find records among all frames.
-    Scan(&'a AuditFilter),
+    /// To find the records of several filters among all frames.
+    Scan(&'a [AuditFilter]),
 }
 
 /// Reads trails, and keeps the records that are wanted.
@@ -163,9 +163,10 @@ impl TrailReader<'_> {
 
     /// Reads the trail of `node` from a server, and returns what its first page says about it.
     async fn read_trail(&mut self, server: &impl AuditTrails, node: NodeId) -> Result<TrailPage> {
-        let filter = match self.purpose {
-            Purpose::Verify { .. } => None,
-            Purpose::Search(filter) | Purpose::Scan(filter) => Some(filter),
+        let filters = match self.purpose {
+            Purpose::Verify { .. } => &[],
+            Purpose::Search(filter) => std::slice::from_ref(filter),
+            Purpose::Scan(filters) => filters,
         };
 
         let mut page = self.page(server, node, None).await?;
@@ -178,7 +179,7 @@ impl TrailReader<'_> {
         loop {
             let mut take = |server, record| {
                 (self.found).add(server, record, |it| {
-                    filter.is_some_and(|filter| filter.wants(it))
+                    filters.iter().any(|filter| filter.wants(it))
                 });
             };
             for piece in &page.pieces {

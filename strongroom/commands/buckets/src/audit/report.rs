@@ -3,9 +3,8 @@
 use super::checkpoints::Checkpoints;
 use super::owner_report::ask_gateway;
 use super::reader::{Purpose, read_trails};
-use crate::destroy::copies::find_one;
+use super::related;
 use anyhow::{Context, Result, ensure};
-use cli::client::buckets::all_buckets;
 use cli::client::cluster::Cluster;
 use cli::client::label_names::names_at;
 use cli::output::csv_text::csv_line;
@@ -14,14 +13,10 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::date::parse_moment;
 use host::stdout::{write_data, write_line};
-use messages::copies::CopyHolder;
-use messages::destruction::DestructionTarget;
-use messages::metadata::{Bucket, WallTime};
-use messages::trail::{AuditFilter, AuditRow, GapRow};
+use messages::metadata::WallTime;
+use messages::trail::{AuditFilter, AuditRow, GapRow, parse_time};
 use metadata::raft::time::wall_now;
 use s3_endpoint::S3Endpoint;
-use std::collections::BTreeSet;
-use types::ObjectKey;
 use types::lifecycle::DAY_MS;
 
 #[derive(clap::Args)]
@@ -74,19 +69,33 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
         );
         return Ok(());
     }
-    let purpose = match arguments.full {
-        true => Purpose::Scan(&filter),
-        false => Purpose::Search(&filter),
+    let mut filters = vec![filter.clone()];
+    if arguments.reads && !filter.buckets.is_empty() {
+        match cluster.ask(async |servers: &RemoteMetadata| related::filters(servers, &filter).await)
+        {
+            Ok(related) => filters.extend(related),
+            Err(error) => eprintln!(
+                "not covered: the readers of any copies and forks. The search for them failed: {error:#}"
+            ),
+        }
+    }
+    let purposes = match arguments.full {
+        true => vec![Purpose::Scan(&filters)],
+        false => filters.iter().map(Purpose::Search).collect(),
     };
-    let mut trails = read_trails(cluster, &Checkpoints::new(), purpose)?;
-    let found = std::mem::take(&mut trails.found);
+    let (names, mut rows, mut searches) = (cluster.ask(names_at)?, Vec::new(), Vec::new());
+    for purpose in purposes {
+        let trails = searches.push_mut(read_trails(cluster, &Checkpoints::new(), purpose)?);
+        rows.extend(std::mem::take(&mut trails.found).into_rows(&names));
+    }
+    rows.sort_by_cached_key(|row| parse_time(&row.time));
+    let trails = &searches[0];
     let gaps = trails.gaps.iter().filter(|gap| filter.suffers_from(gap));
-    let gaps: Vec<GapRow> = gaps.map(GapRow::from).collect();
     print(
         cluster,
         arguments,
-        found.into_rows(&cluster.ask(names_at)?),
-        &gaps,
+        rows,
+        &Vec::from_iter(gaps.map(GapRow::from)),
     )?;
     match trails.counts() {
         (read, 0) => eprintln!("checked: all {read} records were read"),
@@ -95,49 +104,7 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
              reads and verifies those, too"
         ),
     }
-    if arguments.reads
-        && let Some(name) = filter.buckets.first()
-    {
-        match cluster.ask(async |servers: &RemoteMetadata| {
-            copy_holders(servers, name, filter.object.clone()).await
-        }) {
-            Ok(holders) => {
-                for CopyHolder { name, .. } in holders {
-                    eprintln!(
-                        "not covered: the readers of its copies in {name}; ask again with --dataset {name}"
-                    );
-                }
-            }
-            Err(error) => eprintln!(
-                "not covered: the readers of any copies and forks. The search for them failed: {error:#}"
-            ),
-        }
-    }
-    trails.refuse_broken()
-}
-
-/// The buckets with copies of an object, or of anything in a bucket. A data set version stands for its bucket.
-async fn copy_holders(
-    servers: &RemoteMetadata,
-    named: &str,
-    key: Option<String>,
-) -> Result<BTreeSet<CopyHolder>> {
-    let (key, mut holders) = (key.map(ObjectKey::try_from).transpose()?, BTreeSet::new());
-    let source = named.rsplit_once("--v").map_or(named, |it| it.0);
-    for Bucket { id, name, .. } in all_buckets(servers).await? {
-        if [named, source].contains(&name.as_str()) {
-            let target = match key.clone() {
-                Some(key) => DestructionTarget::Object {
-                    bucket: id,
-                    name,
-                    key,
-                },
-                None => DestructionTarget::Bucket { id, name },
-            };
-            holders.extend(find_one(servers, &target).await?);
-        }
-    }
-    Ok(holders)
+    searches.iter().try_for_each(|it| it.refuse_broken())
 }
 
 impl ReportArgs {

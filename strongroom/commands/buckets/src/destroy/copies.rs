@@ -1,9 +1,9 @@
 //! The buckets in which copies of what `strongroom destroy begin` deletes stay readable.
 
+use crate::whereabouts::holders_of;
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
-use messages::Destructions;
 use messages::copies::{CopyHolder, UNKNOWN_COPIES};
 use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
@@ -25,7 +25,7 @@ pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<F
             unknown: UNKNOWN_COPIES,
         };
         for target in targets {
-            let mut holders = match find_one(servers, target).await {
+            let mut holders = match holders_of(servers, target).await {
                 Err(MetadataError::NoSuchCall) => {
                     found.unknown =
                         "any: the metadata servers are of a build that does not record copies";
@@ -45,21 +45,6 @@ pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<F
         }
         Ok(found)
     })
-}
-
-pub(crate) async fn find_one(
-    servers: &RemoteMetadata,
-    target: &DestructionTarget,
-) -> Result<BTreeSet<CopyHolder>, MetadataError> {
-    let (mut holders, mut from) = (BTreeSet::new(), None);
-    loop {
-        let page = servers.find_copies(target.clone(), from).await?;
-        holders.extend(page.buckets);
-        from = page.next;
-        if from.is_none() {
-            return Ok(holders);
-        }
-    }
 }
 
 impl FoundCopies {

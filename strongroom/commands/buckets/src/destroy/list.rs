@@ -2,9 +2,9 @@
 
 use super::list_file::{self, Line, Names};
 use super::plans::count_one;
-use super::records::search;
 use super::targets::{BucketArg, ObjectArg};
 use super::versions::{check_member, chosen, in_place_of_nothing};
+use crate::whereabouts::search;
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::label_names::{composed, decomposed};
 use cli::output::display::table;
@@ -146,7 +146,7 @@ impl ResolvedList {
             .entries
             .into_iter()
             .partition(|it| matches!(it, ListEntry::Record(_)));
-        let summed = search(servers, &sums, |_| true)
+        let summed = search(servers, &sums, None, |_| true)
             .await
             .context("searching for the sums")?;
         ensure!(
@@ -243,7 +243,7 @@ impl ResolvedList {
                     .for_each(|it| self.note(Note::Copies, it));
             }
         }
-        let equal = search(servers, &records, |it| {
+        let equal = search(servers, &records, None, |it| {
             !it.versions().iter().all(|id| taken.contains(id))
         })
         .await;

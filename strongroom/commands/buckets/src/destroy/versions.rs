@@ -1,6 +1,6 @@
 //! Chooses the object versions that an erasure takes, and shows them to the operators who approve it.
 
-use super::records::copies_of;
+use crate::whereabouts::copies_of;
 use anyhow::{Context, Result, bail, ensure};
 use cli::output::display::{date, size, table};
 use client::RemoteMetadata;

@@ -1,0 +1,72 @@
+//! "Who has read this?" also asks for the readers of its copies.
+
+use crate::whereabouts::{BRIEFLY, Whereabouts, whole};
+use anyhow::Result;
+use cli::client::buckets::all_buckets;
+use client::RemoteMetadata;
+use messages::destruction::DestructionTarget;
+use messages::trail::AuditFilter;
+use std::collections::BTreeSet;
+use types::ObjectKey;
+
+/// Each further object costs a search of the trails.
+const MAX_OBJECTS: usize = 20;
+
+/// The filters for the other objects with the same bytes. Whatever else has them is named as not covered: another bucket
+/// may hold much that is unrelated, and another site has its own audit.
+pub(super) async fn filters(
+    servers: &RemoteMetadata,
+    own: &AuditFilter,
+) -> Result<Vec<AuditFilter>> {
+    let (buckets, named) = (all_buckets(servers).await?, own.buckets[0].as_str());
+    let source = named.rsplit_once("--v").map_or(named, |it| it.0);
+    let (mut objects, mut others) = (BTreeSet::new(), BTreeSet::new());
+    for bucket in buckets
+        .iter()
+        .filter(|it| [named, source].contains(&it.name.as_str()))
+    {
+        let target = match own.object.clone() {
+            None => whole(bucket),
+            Some(key) => DestructionTarget::Record {
+                bucket: bucket.id,
+                name: bucket.name.clone(),
+                key: ObjectKey::try_from(key)?,
+                member: None,
+                versions: Vec::new(),
+            },
+        };
+        // Whoever names a data set version wants only its readers.
+        let room = if own.buckets == [bucket.name.as_str()] {
+            MAX_OBJECTS
+        } else {
+            0
+        };
+        let found = Whereabouts::of(servers, &buckets, &target, BRIEFLY).await?;
+        for other in found.all() {
+            match other {
+                DestructionTarget::Record { name, key, .. } if objects.len() < room => {
+                    objects.insert((name.to_string(), key.as_str().to_owned()));
+                }
+                DestructionTarget::Record { name, .. } | DestructionTarget::Bucket { name, .. } => {
+                    others.insert(format!("in {name}; ask again with --dataset {name}"));
+                }
+                _ => {}
+            }
+        }
+        let sites = found.sites(servers, &target).await?;
+        others.extend(
+            sites
+                .iter()
+                .map(|it| format!("at the site {it}, if it has any")),
+        );
+    }
+    for other in others {
+        eprintln!("not covered: the readers of copies {other}");
+    }
+    let filters = objects.into_iter().map(|(bucket, key)| AuditFilter {
+        buckets: vec![bucket],
+        object: Some(key),
+        ..own.clone()
+    });
+    Ok(filters.filter(|it| it != own).collect())
+}
