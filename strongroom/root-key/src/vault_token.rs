@@ -46,15 +46,21 @@ impl Job<()> for TokenRenewal {
             return Ok(Outcome::NotDue);
         }
         self.token = token;
-        let wait = renew(&self.vault).await.inspect_err(|error| {
+        let renewed = renew(&self.vault).await;
+        // Each request reads the file, so the answers may be about two tokens.
+        if renewed.is_err() && self.vault.read_token().ok() != self.token {
+            self.due = Some(Instant::now());
+            return Ok(Outcome::NotDue);
+        }
+        let wait = renewed.inspect_err(|error| {
             tracing::warn!(
                 "the token for {} was not renewed, and this server cannot start again without a valid one: \
                  {error:#}",
                 self.vault.describe()
             );
-self.retry = LONGEST_RETRY.min(self.retry * 2);
-self.due = Some(Instant::now() + self.retry);
-})?;
+            self.retry = LONGEST_RETRY.min(self.retry * 2);
+            self.due = Some(Instant::now() + self.retry);
+        })?;
         (self.retry, self.due) = (POLL_INTERVAL, wait.map(|wait| Instant::now() + wait));
         Ok(Outcome::Idle)
     }
