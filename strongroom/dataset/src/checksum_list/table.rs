@@ -4,6 +4,7 @@ use super::lines::MAX_LINE_BYTES;
 use super::{ALGORITHMS, parse_sum, plain_word};
 use crate::listed_sum::ListedSum;
 use anyhow::{Context, Result, bail, ensure};
+use cli::arguments::csv_rows::SEPARATORS;
 use csv::{ByteRecord, Reader, ReaderBuilder};
 use std::io::{self, Read};
 use types::text::TextError;
@@ -41,7 +42,7 @@ pub(super) struct Layout {
 impl Layout {
     /// `None`: the text is no such table.
     pub(super) fn find<R: Read>(open: impl Fn() -> io::Result<R>) -> Result<Option<Self>> {
-        for separator in *b",;\t|" {
+        for separator in SEPARATORS {
             let mut rows = reader(open()?.take(SEARCHED_BYTES), separator);
             for (at, row) in rows.byte_records().map_while(Result::ok).enumerate() {
                 let cells: Vec<_> = row.iter().map(String::from_utf8_lossy).collect();
