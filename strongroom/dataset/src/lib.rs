@@ -140,7 +140,7 @@ enum Action {
     Where(bucket_commands::destroy::records::WhereOptions),
     /// Write a shard again without the member that two operators have named for a destruction
     Redact {
-        /// The shard, such as s3://corpus/train/1.tar. Without it: all shards in your buckets, until none is left
+        /// The shard, such as s3://corpus/train/1.tar. Without a key: all shards in that bucket and in your own, until none is left
         shard: Option<Location>,
     },
     /// Show the identity, parent, source and card of a version

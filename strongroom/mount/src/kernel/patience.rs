@@ -35,7 +35,7 @@ pub(super) enum GiveUp {
     #[error("a read that waited for the cluster was interrupted by a signal")]
     Interrupted,
     #[error(
-        "a read that waited for the cluster has failed, because the lease of its file has ended"
+        "a waiting read, or the kernel's read-ahead, was given up, because the lease of its file has ended"
     )]
     Cancelled,
 }
