@@ -91,6 +91,8 @@ pub fn run(options: Options) -> Result<()> {
     if options.janitor {
         return janitor::run(&options.folder);
     }
+    // For `top` and `pkill`: the kernel calls a mount in the background "exe". The mount works without its name.
+    let _ = std::fs::write("/proc/self/comm", "strongroom");
     ensure!(
         !options.folder.starts_with("s3:"),
         "name the version first, and then the folder"
