@@ -77,7 +77,8 @@ def test_one_receipt_gives_the_outcome_of_each_line(halls):
     left = a.state("work")
     assert sorted(left) == ["1.tar", "2.tar", "stays"]
     assert [left[it]["Body"].count(RECORD) for it in ("1.tar", "2.tar")] == [0, 1]
-    assert deletions(a, "by-sha") == 1
+    assert [deletions(a, key) for key in ("by-sha", "never")] == [1, 0]
+    assert "has not erased all" in a.run("strongroom audit report --object worm/held")
 
 
 def test_the_audit_has_what_a_cancelled_list_has_erased(halls):
@@ -88,6 +89,7 @@ def test_the_audit_has_what_a_cancelled_list_has_erased(halls):
     wait_until(lambda: "dataset redact" in a.run("strongroom destroy status"))
     a.run(f"strongroom destroy cancel {a.json('strongroom destroy status')[-1]['number']}")
     assert [deletions(a, key) for key in ("a", "b.tar", "c")] == [1, 0, 0]
+    assert "had begun to erase" in a.run("strongroom audit report --object corpus/b.tar")
 
 
 @pytest.mark.parametrize("is_on_media", [False, True])

@@ -384,14 +384,14 @@ impl Audit {
         }
     }
 
-    /// Records that a destruction has deleted these targets.
+    /// Records what a destruction has done to these targets.
     ///
     /// # Errors
     /// When the trail cannot be written.
     pub async fn record_deleted_targets(
         &self,
         number: u64,
-        targets: Vec<DestructionTarget>,
+        targets: Vec<(DestructionTarget, &'static str)>,
     ) -> Result<(), MetadataError> {
         let Some(recorder) = self.active_audit().await else {
             return Ok(());
@@ -402,7 +402,9 @@ impl Audit {
             caller: recorder.own_name(),
             ..AuditRecord::default()
         };
-        let subjects = of_targets(targets, &format!("destruction {number} has deleted it"));
+        let subjects = Vec::from_iter(targets.into_iter().flat_map(|(it, words)| {
+            of_targets(vec![it], &format!("destruction {number} {words}"))
+        }));
         let records = recorder.records_of(self, &common, subjects).await?;
         recorder.append(&records).await
     }

@@ -4,6 +4,7 @@ mod copy_keys;
 mod equals;
 mod erasure;
 pub(crate) mod findings;
+mod recording;
 mod remains;
 pub(crate) mod replacement;
 mod rewrites;
@@ -31,8 +32,7 @@ pub struct Destructions {
     objects: Arc<Objects>,
     transfers: Arc<Transfers>,
     searches: Mutex<OpenSearches>,
-    /// A destruction, and the place of its first target whose deletion is not in the audit.
-    next_unrecorded: tokio::sync::Mutex<(u64, u32)>,
+    unrecorded: tokio::sync::Mutex<recording::Position>,
 }
 
 impl Destructions {
@@ -50,7 +50,7 @@ impl Destructions {
             objects: Arc::clone(objects),
             transfers: Arc::clone(transfers),
             searches: Mutex::default(),
-            next_unrecorded: tokio::sync::Mutex::default(),
+            unrecorded: tokio::sync::Mutex::default(),
         });
         let seldom = Schedule::every(core.config.pace.look_interval());
         let schedule = seldom.bulk(Duration::from_millis(750));

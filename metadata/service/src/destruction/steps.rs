@@ -95,7 +95,8 @@ impl Job<Destructions> for Destruction {
         let Some(step) = step else {
             return Ok(Outcome::Idle);
         };
-        let _recorded = destructions.record_deleted().await;
+        let deletes = matches!(step, DestructionStep::Delete { .. });
+        let _guard = deletes.then_some(destructions.record_deleted().await?);
         match step {
             DestructionStep::Wait(reason) => return Ok(Outcome::waiting(reason)),
             DestructionStep::Delete { number } => {

@@ -12,18 +12,14 @@ use bytes::Bytes;
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
-use messages::takedown::PAGE_ENTRIES;
 use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, dead_records};
 use metadata_state::queries::deletion_plan;
-use metadata_state::queries::erasure::targets::targets_from;
-use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, DestructionRow, SEALED_TARGETS};
 use std::sync::Arc;
-use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
 /// Most buckets with copies that are named for one target. A command holds the row twice when it is sealed again.
@@ -99,28 +95,6 @@ impl Destructions {
                 return Ok(());
             }
         }
-    }
-
-    /// Records in the audit which targets were deleted since the last call. A new leader records the earlier ones again.
-    /// The leader deletes nothing while somebody else holds the guard.
-    pub(crate) async fn record_deleted(&self) -> MutexGuard<'_, (u64, u32)> {
-        let mut next = self.next_unrecorded.lock().await;
-        let recorded = async {
-            while let from = *next
-                && let Some((end, page)) = self
-                    .core
-                    .read(move |store| deleted_from(store, from))
-                    .await?
-            {
-                self.audit.record_deleted_targets(end.0, page).await?;
-                *next = end;
-            }
-            Ok::<_, MetadataError>(())
-        };
-        if let Err(error) = recorded.await {
-            tracing::warn!(%error, "the audit has the request for a destruction, but not when it deleted");
-        }
-        next
     }
 
     /// Searches for the copies of these targets for a while, and seals each one whose search is done.
@@ -226,24 +200,6 @@ impl Job<Destructions> for CopyRecords {
         self.next = dead.next.unwrap_or_default();
         Ok(Outcome::Idle)
     }
-}
-
-/// The place after some targets, and those.
-type TargetPage = ((u64, u32), Vec<DestructionTarget>);
-
-/// The next targets that the open destruction has deleted, while their names are not sealed.
-fn deleted_from(store: &Store, from: (u64, u32)) -> Result<Option<TargetPage>, StoreError> {
-    let open = open_destruction(store)?.filter(|(_, row)| row.begun.is_none() && row.sealed == 0);
-    let Some((number, row)) = open else {
-        return Ok(None);
-    };
-    let (mut end, mut page) = (if number == from.0 { from.1 } else { 0 }, Vec::new());
-    let count = PAGE_ENTRIES.min(row.gone.saturating_sub(end) as usize);
-    for found in targets_from(store, &row, end).take(count) {
-        page.push(found?.1);
-        end += 1;
-    }
-    Ok((!page.is_empty()).then_some(((number, end), page)))
 }
 
 /// The targets that have to be sealed before the destruction `number` goes on. At the end these are also those of earlier

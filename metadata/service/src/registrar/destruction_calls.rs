@@ -258,12 +258,7 @@ impl CallingOperator {
     }
 
     async fn cancel_destruction(&self, number: u64) -> Result<(), MetadataError> {
-        let _recorded = self.server().destructions.record_deleted().await;
-        let cancel = DestructionCommand::Cancel { number };
-        self.server()
-            .destructions
-            .propose_destruction(cancel)
-            .await?;
+        self.server().destructions.cancel(number).await?;
         tracing::warn!(
             operator = self.number,
             number,
