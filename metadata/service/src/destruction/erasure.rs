@@ -124,6 +124,8 @@ fn next_step(store: &Store) -> Result<Option<(DueErasure, LeaderStep)>, StoreErr
             }
         }
     }
-    let objects = unnamed(store, MAX_WANTED)?;
+    let mut objects = unnamed(store, MAX_WANTED)?;
+    // One command names all versions of a key. A second one could meet the next record.
+    objects.dedup();
     Ok((!objects.is_empty()).then_some((due, LeaderStep::Name(objects))))
 }
