@@ -72,6 +72,7 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
         assert "corpus--v1/forked" in b.run(f"{report} --object work/forked --full")
         said = b.run(f"{report} --dataset work")
         assert ("--dataset corpus" in said, f"site {c.name}" in said) == (True, True)
+        assert "operator" not in said
         b.s3.delete_object(Bucket="work", Key="onward")
         for key in ("forked", "onward"):
             a.s3.delete_object(Bucket="corpus", Key=key)

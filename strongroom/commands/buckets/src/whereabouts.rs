@@ -24,7 +24,7 @@ const MAX_EQUALS: usize = 1000;
 #[derive(Default)]
 pub(crate) struct Whereabouts {
     pub(crate) copies: Vec<DestructionTarget>,
-    /// Objects with the record's bytes, or the buckets from which the bucket has copies.
+    /// Objects with the record's bytes, or the bucket's sources and their other forks.
     pub(crate) equals: Vec<DestructionTarget>,
 }
 
@@ -38,39 +38,41 @@ impl Whereabouts {
     ) -> Result<Self> {
         let (mut found, until) = (Self::default(), patience.map(|it| Instant::now() + it));
         if target.is_record() {
-            found.copies = copies_of(servers, buckets, target).await?;
+            found.copies = copies_of(servers, buckets, target, until).await?;
             found.equals =
                 equals_of(servers, std::slice::from_ref(target), &found.copies, until).await?;
             return Ok(found);
         }
-        let holders = holders_of(servers, target).await?.into_iter();
-        found
-            .copies
-            .extend(holders.map(|CopyHolder { id, name }| DestructionTarget::Bucket { id, name }));
+        let buckets_with = async |it: &DestructionTarget| {
+            let bucket = |CopyHolder { id, name }| DestructionTarget::Bucket { id, name };
+            holders_of(servers, it)
+                .await
+                .map(|all| Vec::from_iter(all.into_iter().map(bucket)))
+        };
+        found.copies = buckets_with(target).await?;
+        let mut related = BTreeSet::new();
         let tenant = buckets
             .iter()
             .find(|it| target.is_bucket(it.id))
             .map(|it| it.tenant);
         for other in buckets
             .iter()
-            .filter(|it| Some(it.tenant) == tenant)
+            .filter(|it| Some(it.tenant) == tenant && !target.is_bucket(it.id))
             .map(whole)
         {
-            if other == *target || found.copies.contains(&other) {
-                continue;
-            }
-            if !has_time(until) {
-                eprintln!("strongroom: the search for the sources of {target} is not complete");
-                break;
-            }
-            if holders_of(servers, &other)
-                .await?
-                .iter()
-                .any(|it| target.is_bucket(it.id))
-            {
-                found.equals.push(other);
+            match buckets_with(&other).await {
+                Ok(holders) if holders.contains(target) => {
+                    related.extend(holders.into_iter().chain([other]))
+                }
+                Ok(_) if has_time(until) => {}
+                _ => {
+                    eprintln!("strongroom: the search for the sources of {target} is not complete");
+                    break;
+                }
             }
         }
+        related.retain(|it| it != target && !found.copies.contains(it));
+        found.equals.extend(related);
         Ok(found)
     }
 
@@ -118,10 +120,12 @@ pub(crate) async fn holders_of(
 }
 
 /// The copies of a record's versions, each as a record. Without versions: the copies of all that its key has had.
+/// A bucket stands for a copy whose key was not found in time.
 pub(crate) async fn copies_of(
     servers: &RemoteMetadata,
     buckets: &[Bucket],
     record: &DestructionTarget,
+    until: Option<Instant>,
 ) -> Result<Vec<DestructionTarget>> {
     let DestructionTarget::Record {
         key: like, member, ..
@@ -147,12 +151,17 @@ pub(crate) async fn copies_of(
     let mut all = Vec::new();
     for (copy, versions) in copies {
         let mut search = servers.name_copy(copy, like.clone(), None).await?;
-        while let KeySearch::After(after) = search {
-            search = servers.name_copy(copy, like.clone(), Some(after)).await?;
+        while let (KeySearch::After(after), true) = (&search, has_time(until)) {
+            search = servers
+                .name_copy(copy, like.clone(), Some(after.clone()))
+                .await?;
         }
-        if let (KeySearch::Found(key), Some(bucket)) =
-            (search, buckets.iter().find(|it| it.id == copy.bucket))
-        {
+        let Some(bucket) = buckets.iter().find(|it| it.id == copy.bucket) else {
+            continue;
+        };
+        if let KeySearch::After(_) = search {
+            all.push(whole(bucket));
+        } else if let KeySearch::Found(key) = search {
             all.push(DestructionTarget::Record {
                 bucket: bucket.id,
                 name: bucket.name.clone(),

@@ -12,15 +12,21 @@ use types::ObjectKey;
 /// Each further object costs a search of the trails.
 const MAX_OBJECTS: usize = 20;
 
-/// The filters for the other objects with the same bytes. Whatever else has them is named as not covered: another bucket
+/// The other objects with the same bytes.
+#[derive(Default)]
+pub(super) struct Related {
+    pub(super) filters: Vec<AuditFilter>,
+    /// Their keys may have had other contents, too.
+    pub(super) versions: BTreeSet<String>,
+}
+
+/// Whatever else has the bytes is named as not covered: another bucket
 /// may hold much that is unrelated, and another site has its own audit.
-pub(super) async fn filters(
-    servers: &RemoteMetadata,
-    own: &AuditFilter,
-) -> Result<Vec<AuditFilter>> {
+pub(super) async fn find(servers: &RemoteMetadata, own: &AuditFilter) -> Result<Related> {
     let (buckets, named) = (all_buckets(servers).await?, own.buckets[0].as_str());
     let source = named.rsplit_once("--v").map_or(named, |it| it.0);
     let (mut objects, mut others) = (BTreeSet::new(), BTreeSet::new());
+    let mut related = Related::default();
     for bucket in buckets
         .iter()
         .filter(|it| [named, source].contains(&it.name.as_str()))
@@ -45,6 +51,9 @@ pub(super) async fn filters(
         for other in found.all() {
             match other {
                 DestructionTarget::Record { name, key, .. } if objects.len() < room => {
+                    related
+                        .versions
+                        .extend(other.versions().iter().map(ToString::to_string));
                     objects.insert((name.to_string(), key.as_str().to_owned()));
                 }
                 DestructionTarget::Record { name, .. } | DestructionTarget::Bucket { name, .. } => {
@@ -60,6 +69,7 @@ pub(super) async fn filters(
                 .map(|it| format!("at the site {it}, if it has any")),
         );
     }
+    others.insert("that are deleted, or whose source bucket is".to_owned());
     for other in others {
         eprintln!("not covered: the readers of copies {other}");
     }
@@ -68,5 +78,6 @@ pub(super) async fn filters(
         object: Some(key),
         ..own.clone()
     });
-    Ok(filters.filter(|it| it != own).collect())
+    related.filters.extend(filters.filter(|it| it != own));
+    Ok(related)
 }

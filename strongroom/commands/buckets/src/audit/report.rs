@@ -14,7 +14,7 @@ use client::RemoteMetadata;
 use host::date::parse_moment;
 use host::stdout::{write_data, write_line};
 use messages::metadata::WallTime;
-use messages::trail::{AuditFilter, AuditRow, GapRow, parse_time};
+use messages::trail::{AuditFilter, AuditRecord, AuditRow, GapRow, parse_time};
 use metadata::raft::time::wall_now;
 use s3_endpoint::S3Endpoint;
 use types::lifecycle::DAY_MS;
@@ -69,16 +69,16 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
         );
         return Ok(());
     }
-    let mut filters = vec![filter.clone()];
+    let mut related = related::Related::default();
     if arguments.reads && !filter.buckets.is_empty() {
-        match cluster.ask(async |servers: &RemoteMetadata| related::filters(servers, &filter).await)
-        {
-            Ok(related) => filters.extend(related),
+        match cluster.ask(async |servers: &RemoteMetadata| related::find(servers, &filter).await) {
+            Ok(found) => related = found,
             Err(error) => eprintln!(
                 "not covered: the readers of any copies and forks. The search for them failed: {error:#}"
             ),
         }
     }
+    let filters = [vec![filter.clone()], related.filters].concat();
     let purposes = match arguments.full {
         true => vec![Purpose::Scan(&filters)],
         false => filters.iter().map(Purpose::Search).collect(),
@@ -87,6 +87,23 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
     for purpose in purposes {
         let trails = searches.push_mut(read_trails(cluster, &Checkpoints::new(), purpose)?);
         rows.extend(std::mem::take(&mut trails.found).into_rows(&names));
+    }
+    if filters.len() > 1 {
+        rows.retain(|row| {
+            let (bucket, object, time) = (row.bucket.clone(), row.object.clone(), filter.since);
+            let record = AuditRecord {
+                bucket,
+                object,
+                time,
+                ..AuditRecord::default()
+            };
+            related.versions.contains(&row.version)
+                || AuditFilter {
+                    user: None,
+                    ..filter.clone()
+                }
+                .wants(&record)
+        });
     }
     rows.sort_by_cached_key(|row| parse_time(&row.time));
     let trails = &searches[0];
@@ -159,7 +176,8 @@ fn print(
     gaps: &[GapRow],
 ) -> Result<()> {
     if arguments.reads {
-        rows.retain(|row| row.access == AuditRow::READ);
+        // The report itself asks for the transfers.
+        rows.retain(|row| row.access == AuditRow::READ && row.operation != "bucket_transfers");
     }
     if cluster.json {
         write_json(&rows)?;

@@ -94,7 +94,7 @@ impl ChosenVersions {
                 ));
             }
         }
-        for copy in copies_of(servers, buckets, &record).await? {
+        for copy in copies_of(servers, buckets, &record, None).await? {
             if self.copies.len() < MAX_LISTED_COPIES
                 && let DestructionTarget::Record {
                     bucket,
