@@ -174,7 +174,14 @@ class Subset(Source[S]):
         return () if self._is_held else self._whole.file_marks(count)
 
     def reopened(self) -> Subset[S] | None:
-        return self._of(self._whole.reopened())
+        more = self._of(self._whole.reopened())
+        is_alone = self._whole._is_earlier and not all(it.are_earlier for it in self._splits)
+        if is_alone and more and len(more) != len(self):
+            raise ChangedDataError(
+                f"{self.address} has the files of release 0.4, and its other part does not, so it "
+                "takes no further files. Load the state before you read from the split"
+            )
+        return more
 
     def added_since(self, earlier: Source[S]) -> Part:
         assert isinstance(earlier, Subset)

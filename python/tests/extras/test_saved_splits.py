@@ -138,9 +138,12 @@ def test_validation_that_a_worker_has_read_cannot_follow():
         training.load_state_dict(golden("folders")[0])
 
 
-def test_validation_may_be_read_first_if_no_sample_changes_sides():
+def test_validation_may_be_read_first_if_no_sample_changes_sides(store):
     state, _, rest, validation = golden("last")
     training, held = datasets("last")
     assert set(read(held)) <= set(validation)
     training.load_state_dict(state)
     assert read(training) == rest
+    put(store, "bz")
+    with pytest.raises(ChangedDataError, match="no further files"):
+        training.take_new_files()
