@@ -240,6 +240,11 @@ class Site:
     def sts(self) -> S3:
         return S3(self.url, self.ca, NOBODY, "sts")
 
+    def leader(self) -> str:
+        members = self.ask("metadata status --json").json()
+        host = next(it["address"] for it in members if it["leader"]).split(":")[0]
+        return next(f"{it}/metadata" for it in self.metadata if self.address(it) == host)
+
     def ring_key(self) -> int:
         """The version of the ring key in use, or 0 if the cluster does not answer."""
         answer = self.ask("recovery status --json")

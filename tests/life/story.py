@@ -105,6 +105,7 @@ def draw(telling: Telling, seed: int, steps: int) -> None:
     life = telling.life
     kind = st.sampled_from([name for name, it in KINDS.items() for _ in range(it.weight)])
     by_number = [name for name, it in KINDS.items() if it.every and seed % it.every == 0]
+    by_number += [part for name in by_number for part in KINDS[name].parts_of(seed)]
 
     class Sites(RuleBasedStateMachine):
         @initialize(

@@ -49,7 +49,13 @@ def test_each_command_has_a_step_or_a_reason():
 
 
 def test_each_step_can_be_turned_on():
-    assert {step.kind for step in STEPS.values()} == story.with_their_needs(KINDS)
+    kinds = story.with_their_needs(KINDS)
+    for name, kind in KINDS.items():
+        if kind.parts:
+            turns = {kind.parts_of(n * kind.every) for n in range(len(kind.parts) + 1)}
+            assert turns == {kind.parts, *((it,) for it in kind.parts)}
+            kinds = kinds - {name} | set(kind.parts)
+    assert {step.kind for step in STEPS.values()} == kinds
 
 
 def test_each_stored_story_has_known_steps():

@@ -38,6 +38,13 @@ class Kind(NamedTuple):
     needs: tuple[str, ...] = ()
     # Seeds that are multiples of this turn it on. A weight would change what every seed draws.
     every: int = 0
+    # Successive multiples turn on one of these kinds each, and then all. A life ends at its first
+    # finding, so a step that is always offered would hide what the others find.
+    parts: tuple[str, ...] = ()
+
+    def parts_of(self, seed: int) -> tuple[str, ...]:
+        turns = [self.parts, *((it,) for it in self.parts)]
+        return turns[seed // self.every % len(turns)]
 
 
 # What a seed can turn on. The steps of "objects" are always offered.
@@ -68,8 +75,14 @@ KINDS = {
     "directories": Kind(0, ("access", "labels", "backups"), every=7),
     "chains": Kind(0, ("transfers", "replication", "datasets", "erasure"), every=11),
     "mounts": Kind(0, ("datasets", "access", "labels", "shards", "erasure"), every=12),
-    "clocks": Kind(0, ("locks", "versions", "backups", "servers"), every=13),
-    "layouts": Kind(0, ("servers", "restarts"), every=17),
+    "clocks": Kind(
+        0,
+        ("locks", "versions", "backups", "servers"),
+        every=13,
+        parts=("certificates", "retentions", "dates", "addresses"),
+    ),
+    "layouts": Kind(0, ("servers", "restarts"), every=17, parts=("racks", "space")),
+    "takedowns": Kind(0, ("erasure", "replicas", "servers"), every=23),
 }
 # These are taken at the end of a life, in this order, for as long as one can be.
 ENDING = (

@@ -7,16 +7,21 @@ import contextlib
 import hashlib
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 from .. import contents, ground
 from ..findings import Promise
 from ..life import Life
 from ..model import KEYS, Bucket, Destruction
-from ..site import PATIENCE, Site
+from ..site import PATIENCE, Site, until
 from . import destruction, objects, replication
+from .faults import mend_all, must_tolerate
 from .mirrors import counterpart, other
 from .receipts import finding_of, verified_receipt
 from .table import Refused, accepted, each, step
+
+# Erasing this many records takes some seconds.
+LONG_LIST = 150
 
 
 def renamings(life: Life) -> Iterator[tuple[Bucket, str, str]]:
@@ -30,13 +35,59 @@ def rename(life: Life, bucket: Bucket, key: str, to: str) -> None:
     objects.delete(life, bucket, key)
 
 
-@step("chains", 5, lambda life: [it for it in destruction.records(life) if not it[0].is_mirror])
+def own_records(life: Life) -> Iterator[tuple[Bucket, str]]:
+    return (it for it in destruction.records(life) if not it[0].is_mirror)
+
+
+@step("chains", 5, own_records)
 def erase_listed(life: Life, bucket: Bucket, key: str) -> None:
     """The list has the key, one of its sums, and a key that never was."""
     body = next(it.body for name, it in sorted(bucket.names.items()) if name.key == key)
     Path("order.txt").write_text(f"{key}\n{hashlib.md5(body).hexdigest()}\nnever\n")
     options = f"--erase-list order.txt --in {bucket.name}"
     destruction.begin(life, bucket, Destruction("erase", key=key), options)
+
+
+@step("takedowns", 12, own_records)
+def kill_leader_during_list(life: Life, bucket: Bucket, key: str) -> None:
+    """Objects outside the model make the list long. One of them is not listed, and stays."""
+    name, site, prefix = bucket.site, life.sites[bucket.site], f"list{life.moment}/"
+    kept, *listed = (f"{prefix}{n}" for n in range(LONG_LIST + 1))
+    erasure, left_at_kill = Destruction("erase", key=key), set[str]()
+
+    def request(operation: str, **parameters: Any) -> Any:
+        response = site.s3("steward0").call(operation, PATIENCE, Bucket=ground.PROBES, **parameters)
+        return life.must(name, response, operation).fields
+
+    def left() -> set[str]:
+        return {it["Key"] for it in request("list_objects_v2", Prefix=prefix).get("Contents", ())}
+
+    def kill_leader() -> None:
+        until(lambda: not left().issuperset(listed), pause=0.05)
+        leader = site.leader()
+        left_at_kill.update(left() - {kept})
+        site.service("kill", leader)
+        life.record(f"{len(left_at_kill)} of {LONG_LIST} records were left")
+        if len(site.metadata) > 1:
+            must_tolerate(life, name)
+        site.service("start", leader)
+
+    mend_all(life, name)
+    for it in (kept, *listed):
+        request("put_object", Key=it, Body=it.encode())
+    lines = [f"{bucket.name}/{key}", *(f"{ground.PROBES}/{it}" for it in listed)]
+    Path("order.txt").write_text("\n".join(lines))
+    destruction.begin(life, bucket, erasure, "--erase-list order.txt")
+    life.halls[name].is_recovering = True
+    destruction.end_waiting_time(life, name, kill_leader)
+    destruction.finish_destruction(life, name)
+    findings = verified_receipt(life, name, erasure.number)["findings"]
+    erased = {it["target"]["Record"]["key"] for it in findings if it["outcome"] == "erased"}
+    if wrong := (left() ^ {kept}) | ((erased - {key}) ^ set(listed)):
+        life.report(Promise.TRUE, "a list erases exactly its records", str(sorted(wrong)[:9]))
+    if not left_at_kill:
+        # The kill came too late, so the step does not count as taken.
+        raise Refused
 
 
 def third_site(life: Life) -> Site:

@@ -4,7 +4,7 @@ import contextlib
 import shlex
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from .. import contents
@@ -167,7 +167,7 @@ def cancel_destruction(life: Life, name: str) -> None:
 
 
 @step("objects", 3, lambda life: destroying(life, "waiting"))
-def end_waiting_time(life: Life, name: str) -> None:
+def end_waiting_time(life: Life, name: str, meanwhile: Callable[[], None] = lambda: None) -> None:
     """Goes on until what was named is deleted. An obstacle is reported, and ends the order."""
     hall, site = life.halls[name], life.sites[name]
     destruction, failures = hall.destruction, Counter[str]()
@@ -175,6 +175,7 @@ def end_waiting_time(life: Life, name: str) -> None:
     for backup in hall.backups.values():
         backup.state = "doubtful" if backup.state == "restorable" else backup.state
     add_time(life, name, 61)
+    meanwhile()
 
     def has_ended() -> str | None:
         stage, fields = stage_of(life, name)

@@ -77,6 +77,13 @@ def mend(life: Life, name: str, *words: str) -> None:
     must_tolerate(life, name)
 
 
+def mend_all(life: Life, name: str) -> None:
+    """For steps that need a good site. If they waited for one, most lives would never take them."""
+    while trouble := next(mendable(life), None):
+        mend(life, *trouble)
+    life.await_good(name)
+
+
 @step("servers", 5, all_servers)
 def kill(life: Life, name: str, server: str) -> None:
     site, role = life.sites[name], server.split("/")[1]

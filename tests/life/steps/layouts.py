@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from ..findings import Promise
 from ..life import Life
 from ..site import MACHINES, VOLUME_MIB, mount, until
-from .clocks import resting
-from .faults import deploy
+from .faults import deploy, mend_all
 from .table import each, step
 
 # A letter for the rack of each machine.
@@ -17,13 +16,13 @@ QUIET_SECONDS = 90
 
 
 def layouts(life: Life) -> Iterator[tuple[str, str]]:
-    return each([it for it in resting(life) if not life.sites[it].racks], LAYOUTS)
+    return each([it for it in life.working() if not life.sites[it].racks], LAYOUTS)
 
 
-@step("layouts", 20, layouts)
+@step("racks", 20, layouts)
 def lay_out(life: Life, name: str, racks: str) -> None:
     site = life.sites[name]
-    life.await_good(name)
+    mend_all(life, name)
     site.racks, site.machines = racks, tuple(f"node{n + 1}" for n in range(len(racks)))
     for disk in site.disks:
         if not disk.startswith(MACHINES):
@@ -32,7 +31,7 @@ def lay_out(life: Life, name: str, racks: str) -> None:
     deploy(life, name)
 
 
-@step("layouts", 0, lambda life: [it for it in resting(life) if life.sites[it].racks])
+@step("racks", 0, lambda life: [it for it in life.working() if life.sites[it].racks])
 def come_to_rest(life: Life, name: str) -> None:
     """An idle site stops moving slots, adding groups and recoding."""
     site, last, since = life.sites[name], "", time.monotonic()
@@ -46,6 +45,6 @@ def come_to_rest(life: Life, name: str) -> None:
             last, since = now, time.monotonic()
         return time.monotonic() - since > QUIET_SECONDS
 
-    life.await_good(name)
+    mend_all(life, name)
     if not until(is_quiet, 5 * QUIET_SECONDS, pause=3):
         life.end(Promise.ENDS, "an idle site comes to rest", last, name)

@@ -23,7 +23,9 @@ def missing_buckets(life: Life) -> Iterator[tuple[str, str, str]]:
     forms = ("plain", "locked") if "locks" in life.kinds else ("plain",)
     for site in {"a"} & set(life.working()):
         buckets = life.halls[site].buckets
-        if all(bucket.names for bucket in buckets.values()):
+        if "retentions" in life.kinds and not buckets:
+            yield site, BUCKETS[0], "locked"
+        elif all(bucket.names for bucket in buckets.values()):
             yield from each([site], [it for it in BUCKETS if it not in buckets][:1], forms)
 
 

@@ -8,18 +8,17 @@ from pathlib import Path
 from ..findings import Promise
 from ..life import Life
 from ..site import PATIENCE, VOLUME_MIB, Site, leave_free, mount, shell, until
-from .clocks import resting
-from .faults import empty, must_tolerate
+from .faults import empty, mend_all, must_tolerate
 from .table import each, step
 
 FOLDERS = ("node1/metadata/audit", "backups", "node1/gateway", "node2/storage")
 
 
-@step("layouts", 3, lambda life: each(resting(life), FOLDERS))
+@step("space", 3, lambda life: each(life.working(), FOLDERS))
 def fill_own_volume(life: Life, name: str, folder: str) -> None:
     """The status says so, and operators can still act. Only the last audit trail stops S3."""
     site = life.sites[name]
-    life.await_good(name)
+    mend_all(life, name)
 
     def is_named() -> bool:
         return any("full" in it["title"] for it in site.status().get("warnings", ()))
