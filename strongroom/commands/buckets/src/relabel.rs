@@ -66,7 +66,8 @@ async fn warn_of_lower_labels(
             .any(|it| other.is_bucket(it.id) && !it.label.dominates(label))
         {
             eprintln!(
-                "WARNING: the {other} is related to this bucket by copies, and keeps its own label. Raise that, too"
+                "WARNING: the {other}#{} is related to this bucket by copies, and keeps its own label. Raise that, too",
+                other.bucket().number()
             );
         }
     }
