@@ -50,6 +50,7 @@ fn released_levels_are_frozen() {
     ];
     assert_eq!(borrowed, [8; 5]);
     assert_eq!(feature_level::EXACT_ERASURES, 9);
+    assert_eq!(feature_level::TAKEDOWN_LISTS, 10);
 }
 
 fn listed() -> impl Iterator<Item = (u32, &'static str)> {
