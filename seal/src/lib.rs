@@ -27,8 +27,7 @@
 //! - No plaintext is returned before its tag was checked.
 //! - All keys are erased from memory when they are dropped, and are never printed.
 //!
-//! There are two [`provider`]s, and each opens what the other sealed: `aws_lc` is fast and has a FIPS module,
-//! `portable` is pure Rust. This crate does no I/O and takes only randomness from outside.
+//! Each [`provider`] opens what the others sealed. This crate does no I/O and takes only randomness from outside.
 //!
 //! [`md5`] protects nothing. It is here because AWS-LC has the fastest implementation.
 
@@ -46,6 +45,7 @@ pub mod provider;
 pub mod recovery;
 pub mod row;
 pub mod segment;
+pub mod sha256;
 pub mod transfer;
 pub mod wrap;
 

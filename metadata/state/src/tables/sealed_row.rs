@@ -9,9 +9,9 @@ use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use bytes::Bytes;
 use messages::metadata::BucketSetting;
+use seal::sha256::Sha256;
 use seal::{manifest, row, wrap};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use types::codec;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
@@ -149,7 +149,7 @@ impl SealedRow {
 
     /// Digest of the row's content. `Reseal` replaces a row only if this still matches.
     pub fn digest(&self) -> [u8; 32] {
-        Sha256::digest(codec::encode(self)).into()
+        Sha256::of(&codec::encode(self))
     }
 
     /// The row that is stored in its place now.

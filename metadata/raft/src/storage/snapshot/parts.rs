@@ -5,8 +5,8 @@ use bytes::Bytes;
 use metadata_state::store;
 use metadata_state::store::ReplacementPart;
 use metadata_state::store::txn::Row;
+use seal::sha256::Sha256;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
 pub(super) const LABEL: u8 = b'L';
@@ -140,9 +140,7 @@ impl PartsChecksum {
                 ));
             }
         }
-        let length = u32::try_from(piece.len()).expect("frames are far below 4 GiB");
-        self.digest.update(length.to_be_bytes());
-        self.digest.update(piece);
+        self.digest.field(piece);
         Ok(())
     }
 
@@ -150,7 +148,7 @@ impl PartsChecksum {
         Trailer {
             rows: self.rows,
             mutations: self.mutations,
-            digest: self.digest.clone().finalize().into(),
+            digest: self.digest.clone().finish(),
         }
     }
 }

@@ -29,7 +29,7 @@ const OUTSIDE: [(&str, &str); 4] = [
     ),
     (
         "digests of certificates, labels and snapshots",
-        "SHA-256, by sha2",
+        "SHA-256, by sha2 and ring",
     ),
     (
         "checksums of chunks, and the chain of the audit trail",
