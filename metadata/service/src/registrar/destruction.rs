@@ -31,8 +31,9 @@ const SETTLED: Duration = Duration::from_secs(15);
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a backup at a time: meanwhile this server sends no ring keys.
 const BACKUP_WAIT: Duration = Duration::from_secs(1);
-/// How long the rows are written into new files at a time, for the same reason.
-const REWRITING: Duration = Duration::from_secs(1);
+/// How long the rows are written into new files at a time, for the same reason. With the job's pause, that is three
+/// quarters of the time, as for other bulk work.
+const REWRITING: Duration = Duration::from_secs(3);
 
 /// Since when this server has used its ring key.
 pub(super) struct RingKeyAge {
