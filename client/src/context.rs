@@ -14,7 +14,7 @@ use crate::retry::{CallOutcome, MetadataCaller};
 use crate::session::bucket_lookups::BucketLookups;
 use crate::session::gateway_session::{Session, SessionManager};
 use crate::session::lease::ChunkIds;
-use crate::session::lookup_batcher::LookupBatcher;
+use crate::session::lookup_batcher::{LookupBatcher, LookupResult, Query, VersionLookup};
 use crate::session::named_keys::NamedKeyCache;
 use crate::session::recalled_buckets::BucketMemory;
 use erasure::ErasureCoder;
@@ -41,7 +41,8 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct ClientContext {
     pub(crate) config: ClientConfig,
     pub(crate) metadata: MetadataCaller,
-    lookups: LookupBatcher,
+    lookups: LookupBatcher<Lookup>,
+    pub(crate) version_lookups: LookupBatcher<VersionLookup>,
     pub(crate) bucket_lookups: BucketLookups,
     pub(crate) bucket_memory: BucketMemory,
     pub(crate) shards: Arc<dyn ShardStore>,
@@ -67,6 +68,7 @@ impl ClientContext {
         shards: Arc<dyn ShardStore>,
     ) -> Self {
         let machine = config.machine;
+        let version_lookups = LookupBatcher::new(Arc::clone(&metadata), machine);
         let lookups = LookupBatcher::new(Arc::clone(&metadata), machine);
         let metadata = MetadataCaller::new(metadata, config.metadata_timeout);
         Self {
@@ -83,6 +85,7 @@ impl ClientContext {
             command_turns: FairTurns::new(COMMAND_TURNS),
             coders: RwLock::default(),
             lookups,
+            version_lookups,
             bucket_lookups: BucketLookups::default(),
             bucket_memory: BucketMemory::default(),
             config,
@@ -162,9 +165,17 @@ impl ClientContext {
 
     /// Looks an object up: in a call of its own, or together with other lookups.
     pub(crate) async fn look_up(&self, lookup: Lookup) -> Result<LocatedObject, MetadataError> {
+        self.look_up_with(&self.lookups, lookup).await
+    }
+
+    pub(crate) async fn look_up_with<Q: Query>(
+        &self,
+        others: &LookupBatcher<Q>,
+        lookup: Q,
+    ) -> LookupResult<Q> {
         self.queues.headroom.note_request(&Share::current());
         let _turn = timeout(TURN_TIMEOUT, self.lookup_turns.take()).await;
-        let ask = || self.lookups.look_up(lookup.clone());
+        let ask = || others.look_up(lookup.clone());
         self.metadata.call(ask).await
     }
 

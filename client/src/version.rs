@@ -193,8 +193,8 @@ impl ClientContext {
             let found = self.look_up(lookup).await;
             found.map(|object| LocatedVersion { object, version })
         } else {
-            let ask = || self.metadata.lookup_version(lookup.clone(), version);
-            self.metadata.call(ask).await
+            self.look_up_with(&self.version_lookups, (lookup, version))
+                .await
         };
         known.note(&found);
         found

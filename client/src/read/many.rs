@@ -79,7 +79,7 @@ pub struct ReadMemory {
 }
 
 impl Client {
-    /// Looks ranges up, and reads nothing. Objects without a named version share calls. The answers are in the order of
+    /// Looks ranges up, and reads nothing. They share calls. The answers are in the order of
     /// `wanted`.
     pub async fn locate(&self, wanted: &[WantedRange<'_>]) -> Vec<Result<LocatedRange, GetError>> {
         if wanted.is_empty() {

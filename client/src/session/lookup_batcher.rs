@@ -16,7 +16,10 @@
 use futures::FutureExt;
 use machine::Machine;
 use messages::MetadataService;
-use messages::metadata::{LocatedObject, Lookup, MAX_LOOKUPS, MetadataError};
+use messages::metadata::{
+    LocatedObject, LocatedVersion, Lookup, MAX_LOOKUPS, MetadataError, MetadataFuture,
+    ObjectVersion,
+};
 use messages::origin::Origins;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -27,7 +30,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use types::NodeId;
+use types::{NodeId, ObjectKey};
 
 /// Calls in flight to one server that need not be full. With four, eight readers hardly share a call.
 const MAX_CALLS: usize = 2;
@@ -37,36 +40,89 @@ const MAX_FULL_CALLS: usize = 4;
 /// a newer build by then.
 const BATCH_RETRY_AFTER: Duration = Duration::from_secs(60);
 
-type LookupResult = Result<LocatedObject, MetadataError>;
+/// A kind of lookup. Only lookups of one kind share a call.
+pub(crate) trait Query: Clone + Send + Sync + 'static {
+    type Found: Clone + Send;
 
-/// A lookup that waits for a call.
-struct QueuedLookup {
-    lookup: Lookup,
-    /// Whose request it is for.
-    origin: Origins,
-    caller: oneshot::Sender<LookupResult>,
+    fn key(&self) -> &ObjectKey;
+    fn ask(self, metadata: &dyn MetadataService) -> MetadataFuture<'_, Self::Found>;
+    fn ask_all(
+        all: Vec<Self>,
+        metadata: &dyn MetadataService,
+    ) -> MetadataFuture<'_, Vec<LookupResult<Self>>>;
 }
 
-/// All lookups of a client.
-pub(crate) struct LookupBatcher {
-    shared: Arc<SharedQueue>,
+pub(crate) type LookupResult<Q> = Result<<Q as Query>::Found, MetadataError>;
+
+/// Of a version as S3 names it, or of the current one with its name.
+pub(crate) type VersionLookup = (Lookup, Option<ObjectVersion>);
+
+impl Query for Lookup {
+    type Found = LocatedObject;
+
+    fn key(&self) -> &ObjectKey {
+        &self.key
+    }
+
+    fn ask(self, metadata: &dyn MetadataService) -> MetadataFuture<'_, Self::Found> {
+        metadata.lookup(self)
+    }
+
+    fn ask_all(
+        all: Vec<Self>,
+        metadata: &dyn MetadataService,
+    ) -> MetadataFuture<'_, Vec<LookupResult<Self>>> {
+        metadata.lookups(all)
+    }
+}
+
+impl Query for VersionLookup {
+    type Found = LocatedVersion;
+
+    fn key(&self) -> &ObjectKey {
+        &self.0.key
+    }
+
+    fn ask(self, metadata: &dyn MetadataService) -> MetadataFuture<'_, Self::Found> {
+        metadata.lookup_version(self.0, self.1)
+    }
+
+    fn ask_all(
+        all: Vec<Self>,
+        metadata: &dyn MetadataService,
+    ) -> MetadataFuture<'_, Vec<LookupResult<Self>>> {
+        let (requests, names) = all.into_iter().unzip();
+        metadata.lookup_versions(requests, names)
+    }
+}
+
+/// A lookup that waits for a call.
+struct QueuedLookup<Q: Query> {
+    lookup: Q,
+    /// Whose request it is for.
+    origin: Origins,
+    caller: oneshot::Sender<LookupResult<Q>>,
+}
+
+/// A client's lookups of one kind.
+pub(crate) struct LookupBatcher<Q: Query> {
+    shared: Arc<SharedQueue<Q>>,
     /// Tasks that send calls for several lookups. They end with the client.
     senders: Mutex<JoinSet<()>>,
     /// A lookup may be dropped outside the runtime, and its successor still needs a task.
     runtime: Handle,
 }
 
-struct SharedQueue {
+struct SharedQueue<Q: Query> {
     metadata: Arc<dyn MetadataService>,
-    state: Mutex<QueueState>,
+    state: Mutex<QueueState<Q>>,
     /// Calls in flight to one server, with the further full ones.
     most_calls: usize,
 }
 
-#[derive(Default)]
-struct QueueState {
+struct QueueState<Q: Query> {
     /// An entry for each server that ever got lookups.
-    lanes: BTreeMap<Replica, Lane>,
+    lanes: BTreeMap<Replica, Lane<Q>>,
     /// Until then each lookup is sent by itself.
     unbatched_until: Option<Instant>,
 }
@@ -74,27 +130,29 @@ struct QueueState {
 /// The server whose share a lookup is. `None`: one server gets all.
 type Replica = Option<NodeId>;
 
-#[derive(Default)]
-struct Lane {
+struct Lane<Q: Query> {
     in_flight: usize,
-    waiting: VecDeque<QueuedLookup>,
+    waiting: VecDeque<QueuedLookup<Q>>,
 }
 
 /// How a lookup is sent.
-enum LookupRoute {
+enum LookupRoute<Q: Query> {
     /// By itself, because the server knows no calls for several.
     Unbatched,
     /// In a call of its own, which counts as one of those in flight.
     OwnCall,
     /// Together with others.
-    Batched(oneshot::Receiver<LookupResult>),
+    Batched(oneshot::Receiver<LookupResult<Q>>),
     /// The same, and it has filled a further call, which counts as in flight and has to be sent.
-    FullCall(oneshot::Receiver<LookupResult>, Vec<QueuedLookup>),
+    FullCall(oneshot::Receiver<LookupResult<Q>>, Vec<QueuedLookup<Q>>),
 }
 
-impl QueueState {
-    fn lane(&mut self, replica: Replica) -> &mut Lane {
-        self.lanes.entry(replica).or_default()
+impl<Q: Query> QueueState<Q> {
+    fn lane(&mut self, replica: Replica) -> &mut Lane<Q> {
+        self.lanes.entry(replica).or_insert_with(|| Lane {
+            in_flight: 0,
+            waiting: VecDeque::new(),
+        })
     }
 
     fn is_batching_off(&self) -> bool {
@@ -104,9 +162,9 @@ impl QueueState {
 }
 
 /// A call in flight. However it ends, the waiting lookups are sent next.
-struct CallInFlight<'l>(&'l LookupBatcher, Replica);
+struct CallInFlight<'l, Q: Query>(&'l LookupBatcher<Q>, Replica);
 
-impl Drop for CallInFlight<'_> {
+impl<Q: Query> Drop for CallInFlight<'_, Q> {
     fn drop(&mut self) {
         let mut state = self.0.shared.state.lock();
         let lane = state.lane(self.1);
@@ -119,13 +177,16 @@ impl Drop for CallInFlight<'_> {
     }
 }
 
-impl LookupBatcher {
+impl<Q: Query> LookupBatcher<Q> {
     /// To be called inside the runtime in which the client's tasks run.
     pub(crate) fn new(metadata: Arc<dyn MetadataService>, machine: Machine) -> Self {
         Self {
             shared: Arc::new(SharedQueue {
                 metadata,
-                state: Mutex::default(),
+                state: Mutex::new(QueueState {
+                    lanes: BTreeMap::new(),
+                    unbatched_until: None,
+                }),
                 most_calls: machine.scaled(MAX_FULL_CALLS),
             }),
             senders: Mutex::default(),
@@ -134,14 +195,14 @@ impl LookupBatcher {
     }
 
     /// Looks an object up.
-    pub(crate) async fn look_up(&self, lookup: Lookup) -> LookupResult {
-        let metadata = &self.shared.metadata;
-        let replica = metadata.replica_for(&lookup.key);
+    pub(crate) async fn look_up(&self, lookup: Q) -> LookupResult<Q> {
+        let metadata = &*self.shared.metadata;
+        let replica = metadata.replica_for(lookup.key());
         let answer = match self.shared.route(&lookup, replica) {
-            LookupRoute::Unbatched => return metadata.lookup(lookup).await,
+            LookupRoute::Unbatched => return lookup.ask(metadata).await,
             LookupRoute::OwnCall => {
                 let _in_flight = CallInFlight(self, replica);
-                return metadata.lookup(lookup).await;
+                return lookup.ask(metadata).await;
             }
             LookupRoute::Batched(answer) => answer,
             LookupRoute::FullCall(answer, queued) => {
@@ -152,11 +213,11 @@ impl LookupBatcher {
         match answer.await {
             Ok(answer) => answer,
             // The shared call brought no answer for this lookup.
-            Err(_) => metadata.lookup(lookup).await,
+            Err(_) => lookup.ask(metadata).await,
         }
     }
 
-    fn send(&self, replica: Replica, first: Option<Vec<QueuedLookup>>) {
+    fn send(&self, replica: Replica, first: Option<Vec<QueuedLookup<Q>>>) {
         let mut senders = self.senders.lock();
         while senders.try_join_next().is_some() {}
         let calls = send_batches(Arc::clone(&self.shared), replica, first);
@@ -165,10 +226,10 @@ impl LookupBatcher {
 }
 
 /// Sends a call for the `first` lookups, and then calls for the waiting ones, one after the other.
-async fn send_batches(
-    shared: Arc<SharedQueue>,
+async fn send_batches<Q: Query>(
+    shared: Arc<SharedQueue<Q>>,
     replica: Replica,
-    first: Option<Vec<QueuedLookup>>,
+    first: Option<Vec<QueuedLookup<Q>>>,
 ) {
     let mut queued = first.unwrap_or_else(|| shared.next_call(replica));
     while !queued.is_empty() {
@@ -193,8 +254,8 @@ async fn send_batches(
     }
 }
 
-impl SharedQueue {
-    fn route(&self, lookup: &Lookup, replica: Replica) -> LookupRoute {
+impl<Q: Query> SharedQueue<Q> {
+    fn route(&self, lookup: &Q, replica: Replica) -> LookupRoute<Q> {
         let mut state = self.state.lock();
         if state.is_batching_off() {
             return LookupRoute::Unbatched;
@@ -218,7 +279,7 @@ impl SharedQueue {
     }
 
     /// A call has ended. Returns the lookups of the call that takes its place. Without any, the place is given up.
-    fn next_call(&self, replica: Replica) -> Vec<QueuedLookup> {
+    fn next_call(&self, replica: Replica) -> Vec<QueuedLookup<Q>> {
         let mut state = self.state.lock();
         let most = if state.is_batching_off() {
             1
@@ -237,13 +298,13 @@ impl SharedQueue {
     }
 
     /// An answer to each lookup, in order; or none at all, and each has to be sent by itself.
-    async fn call(&self, mut lookups: Vec<Lookup>) -> Vec<LookupResult> {
+    async fn call(&self, mut lookups: Vec<Q>) -> Vec<LookupResult<Q>> {
         let count = lookups.len();
         if count == 1 {
             let only = lookups.pop().expect("there is one");
-            return vec![self.metadata.lookup(only).await];
+            return vec![only.ask(&*self.metadata).await];
         }
-        match self.metadata.lookups(lookups).await {
+        match Q::ask_all(lookups, &*self.metadata).await {
             Ok(answers) if answers.len() == count => answers,
             Ok(answers) => {
                 let answers = answers.len();

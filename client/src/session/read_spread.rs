@@ -100,7 +100,7 @@ impl SpreadRead {
             calls::lookup::PATH | calls::lookup_version::PATH => {
                 Some(lookup(&codec::decode::<One<Keyed>>(body).ok()?.request))
             }
-            calls::lookups::PATH => {
+            calls::lookups::PATH | calls::lookup_versions::PATH => {
                 let several: Several = codec::decode(body).ok()?;
                 several.requests.first().map(lookup)
             }

@@ -3,7 +3,7 @@
 use crate::fake::{World, noise};
 use client::{Client, GetError, ObjectHead};
 use futures::future::join_all;
-use messages::metadata::{Bucket, LookupRange};
+use messages::metadata::{Bucket, LookupRange, Versioning};
 use std::sync::Arc;
 
 const OBJECTS: usize = 20;
@@ -71,6 +71,17 @@ async fn many_share_few_calls() {
     assert_eq!(alone, CALLS, "and {together} together");
     let waited = AT_ONCE as u64 - CALLS;
     assert_eq!(together, waited.div_ceil(LONGEST));
+}
+
+#[tokio::test]
+async fn a_bucket_with_versions_shares_calls_where_the_server_can() {
+    let mut world = world().await;
+    world.set_versioning(Versioning::Enabled).await;
+    all_are_answered(&world).await;
+    let calls = ["lookup_version", "lookup_versions"].map(|call| world.service.calls(call));
+    assert_eq!(calls, [CALLS, (AT_ONCE as u64 - CALLS).div_ceil(LONGEST)]);
+    world.service.forget_lookups();
+    all_are_answered(&world).await;
 }
 
 /// If a shared call fails, all its lookups are repeated. A server of an older build gets each lookup in a call of its

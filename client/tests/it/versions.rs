@@ -12,7 +12,7 @@ use types::VersionId;
 const NULL: Option<ObjectVersion> = Some(ObjectVersion::Null);
 
 impl World {
-    async fn set_versioning(&mut self, versioning: Versioning) {
+    pub(crate) async fn set_versioning(&mut self, versioning: Versioning) {
         let set = self.client.set_versioning(&self.bucket, versioning);
         set.await.unwrap();
         self.bucket.versioning = versioning;

@@ -230,6 +230,11 @@ service! {
         /// Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_one(request))]
         fn lookup_version(request: Lookup, version: Option<ObjectVersion>) -> LocatedVersion;
+        /// As [`Self::lookups`], with a version for each request. Servers of older builds answer
+        /// [`MetadataError::NoSuchCall`].
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_each(requests))]
+        fn lookup_versions(requests: Vec<Lookup>, names: Vec<Option<ObjectVersion>>)
+            -> Vec<Result<LocatedVersion, MetadataError>>;
         /// Deletes a version for good. Without `version` it deletes the object as S3 does in a bucket that keeps
         /// versions: a delete marker with the id `marker` becomes the current version.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,

@@ -129,6 +129,7 @@ fn version_calls(line: &Line) {
     let version = Some(ObjectVersion::Id(id));
     let [of_part, _]: [Lookup; 2] = stored("lookups-of-parts");
     send(line.set_versioning(versions::set_versioning()));
+    send(line.lookup_versions(vec![of_part.clone()], vec![version]));
     send(line.lookup_version(of_part, version));
     send(line.delete_version(stored("delete-object-if"), version, id));
     send(line.list_versions(versions::list_versions()));

@@ -30,6 +30,7 @@ use messages::trail::{AuditKind, AuditRecord};
 use metadata_trail::{Allowance, AuditTrail, TrailError};
 use parking_lot::Mutex;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -90,6 +91,19 @@ struct Found {
 #[derive(Deserialize)]
 struct FoundVersion {
     object: Found,
+}
+
+/// The results of a call with `count` lookups.
+fn each_found<T: DeserializeOwned>(
+    answer: &[u8],
+    count: usize,
+    object: fn(T) -> Found,
+) -> Result<Vec<Result<Found, MetadataError>>, codec::DecodeError> {
+    let answer: Result<Vec<Result<T, _>>, MetadataError> = codec::decode(answer)?;
+    Ok(match answer {
+        Ok(all) => all.into_iter().map(|one| one.map(object)).collect(),
+        Err(error) => (0..count).map(|_| Err(error.clone())).collect(),
+    })
 }
 
 impl CallAudit {
@@ -229,10 +243,10 @@ impl CallAudit {
         let first = &records[0];
         let results: Vec<Result<Found, MetadataError>> = match &*first.call {
             "lookup" => codec::decode(answer).map(|found| vec![found]),
-            "lookups" => codec::decode(answer).map(|found: Result<_, MetadataError>| match found {
-                Ok(all) => all,
-                Err(error) => records.iter().map(|_| Err(error.clone())).collect(),
-            }),
+            "lookups" => each_found(answer, records.len(), |found| found),
+            "lookup_versions" => {
+                each_found(answer, records.len(), |found: FoundVersion| found.object)
+            }
             "lookup_version" => codec::decode(answer)
                 .map(|found: Result<FoundVersion, _>| vec![found.map(|found| found.object)]),
             _ => Ok(Vec::new()),

@@ -58,6 +58,8 @@ pub(crate) struct CallSubject {
 struct ObjectArguments {
     request: Option<Target>,
     requests: Vec<Target>,
+    /// The version of each of the `requests`.
+    names: Vec<Option<ObjectVersion>>,
     bucket: Option<BucketId>,
     /// Of a data set version, which is read like a bucket.
     dataset: Option<BucketId>,
@@ -150,12 +152,17 @@ fn refused_subjects(refused: note_refused::Arguments) -> Vec<CallSubject> {
 }
 
 fn object_subjects(arguments: ObjectArguments) -> Vec<CallSubject> {
-    let version = match arguments.version {
+    let id_of = |name| match name {
         Some(ObjectVersion::Id(version)) => Some(version),
         _ => None,
     };
+    let version = id_of(arguments.version);
     if !arguments.requests.is_empty() {
-        return arguments.requests.into_iter().map(Into::into).collect();
+        let mut subjects = Vec::from_iter(arguments.requests.into_iter().map(CallSubject::from));
+        for (subject, name) in subjects.iter_mut().zip(arguments.names) {
+            subject.version = id_of(name).or(subject.version);
+        }
+        return subjects;
     }
     let Some(mut request) = arguments.request else {
         return vec![CallSubject {

@@ -35,7 +35,8 @@ routes! {
     objects: Objects => open_session, renew_session, open_lease, close_lease, issue_blobs, create_bucket,
         delete_bucket, bucket, buckets, delete_object, lookup, lookups, list, list_digests, set_tags, tags,
         set_bucket_tags, bucket_tags, create_upload, commit_part, list_parts, complete_upload, abort_upload,
-        list_uploads, copy_object, copy_part, set_versioning, lookup_version, delete_version, list_versions,
+        list_uploads, copy_object, copy_part, set_versioning, lookup_version, lookup_versions,
+        delete_version, list_versions,
         set_version_tags, version_tags, object_guards, set_bucket_setting, bucket_setting, create_locked_bucket,
         set_bucket_lock, set_object_lock, delete_governed_version, set_object_acl, release_bucket, name_dataset,
         name_described_dataset, dataset_description, drop_dataset, datasets, signed_list, list_changes;

@@ -272,6 +272,22 @@ impl metadata_calls::Fake for Service {
         })
     }
 
+    fn lookup_versions(
+        &self,
+        requests: Vec<Lookup>,
+        names: Vec<Option<ObjectVersion>>,
+    ) -> MetadataFuture<'_, Vec<Result<LocatedVersion, MetadataError>>> {
+        self.answer("lookup_versions", move |state| {
+            if state.older {
+                return Err(MetadataError::NoSuchCall);
+            }
+            let all = requests.into_iter().zip(names);
+            Ok(all
+                .map(|(one, name)| state.lookup_version(one, name))
+                .collect())
+        })
+    }
+
     fn lookup_version(
         &self,
         request: Lookup,

@@ -3,8 +3,8 @@
 use super::Objects;
 use super::fence::FenceCheck;
 use messages::metadata::{
-    Bucket, ListEntry, ListObjects, ListPage, LocatedObject, Lookup, MAX_LOOKUPS, MetadataError,
-    ObjectLock, WallTime,
+    Bucket, ListEntry, ListObjects, ListPage, LocatedObject, LocatedVersion, Lookup, MAX_LOOKUPS,
+    MetadataError, ObjectLock, ObjectVersion, WallTime,
 };
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::BucketKey;
@@ -13,6 +13,7 @@ use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::FoundManifestRow;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use metadata_state::queries::object_lookup::{self, FoundExtent, FoundObject};
+use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::HeadRow;
 use seal::row;
 use seal::wrap::{self, ReferenceContext};
@@ -32,7 +33,29 @@ use types::size::{ByteCount, ByteOffset};
 /// A lookup, and what the rows have for it.
 type LookupRows = (Lookup, Result<FoundObject, MetadataError>);
 
-/// An earlier lookup of the same object in the same call. Both have seen the rows of one moment, so what was opened for
+/// How a lookup says which version it wants. Without one, it wants the current version.
+#[derive(Clone, Copy)]
+enum Search {
+    ById,
+    /// As S3 names it. The answer tells a delete marker from a missing object.
+    ByName(Option<ObjectVersion>),
+}
+
+impl Search {
+    fn locate(
+        self,
+        store: &Store,
+        request: &Lookup,
+    ) -> Result<Result<FoundObject, MetadataError>, StoreError> {
+        match (self, request.version) {
+            (Self::ByName(name), None) => object_lookup::locate_version(store, request, name),
+            // A request that reads on names the id that it got at first, which may be gone from the bucket by now.
+            _ => object_lookup::locate(store, request),
+        }
+    }
+}
+
+/// An earlier lookup of the same version in the same call. Both have seen the rows of one moment, so what was opened for
 /// it need not be opened again. A training batch has many ranges of few objects.
 #[derive(Clone, Copy)]
 struct EarlierLookup<'a> {
@@ -44,8 +67,9 @@ impl<'a> EarlierLookup<'a> {
     /// The last one that has succeeded. `answers` are those to the first lookups of `all`.
     fn of(
         request: &Lookup,
+        version: VersionId,
         all: &'a [LookupRows],
-        answers: &'a [Result<LocatedObject, MetadataError>],
+        answers: &'a [Result<LocatedVersion, MetadataError>],
     ) -> Option<Self> {
         let mut answered = all.iter().zip(answers).rev();
         answered.find_map(|((earlier, found), answer)| {
@@ -53,7 +77,10 @@ impl<'a> EarlierLookup<'a> {
                 && earlier.bucket == request.bucket
                 && earlier.version == request.version;
             match (found, answer) {
-                (Ok(found), Ok(answer)) if is_same => Some(Self { found, answer }),
+                (Ok(found), Ok(answer)) if is_same && found.version == version => Some(Self {
+                    found,
+                    answer: &answer.object,
+                }),
                 _ => None,
             }
         })
@@ -69,23 +96,61 @@ impl<'a> EarlierLookup<'a> {
 
 impl Objects {
     pub(crate) async fn lookup(&self, request: Lookup) -> Result<LocatedObject, MetadataError> {
-        let _under_way = self.core.load.begin(1);
-        let (request, found) = self
-            .core
-            .read_few(move |store| {
-                let locate = || object_lookup::locate(store, &request);
-                let found = FenceCheck::new(store).before(&request, locate)?;
-                Ok((request, found))
-            })
-            .await?;
-        self.located(&request, found?).await
+        Ok(self.look_up_one(request, Search::ById).await?.object)
     }
 
-    /// Many lookups in one round. They all see the rows of the same moment.
+    pub(crate) async fn lookup_version(
+        &self,
+        request: Lookup,
+        name: Option<ObjectVersion>,
+    ) -> Result<LocatedVersion, MetadataError> {
+        self.look_up_one(request, Search::ByName(name)).await
+    }
+
     pub(crate) async fn lookups(
         &self,
         requests: Vec<Lookup>,
     ) -> Result<Vec<Result<LocatedObject, MetadataError>>, MetadataError> {
+        let requests = requests.into_iter().zip(std::iter::repeat(Search::ById));
+        let answers = self.look_up_all(requests.collect()).await?;
+        Ok(answers.into_iter().map(|it| Ok(it?.object)).collect())
+    }
+
+    pub(crate) async fn lookup_versions(
+        &self,
+        requests: Vec<Lookup>,
+        names: Vec<Option<ObjectVersion>>,
+    ) -> Result<Vec<Result<LocatedVersion, MetadataError>>, MetadataError> {
+        if requests.len() != names.len() {
+            return Err(MetadataError::Malformed(
+                "each lookup has one version".to_owned(),
+            ));
+        }
+        let searches = names.into_iter().map(Search::ByName);
+        self.look_up_all(requests.into_iter().zip(searches).collect())
+            .await
+    }
+
+    async fn look_up_one(
+        &self,
+        request: Lookup,
+        search: Search,
+    ) -> Result<LocatedVersion, MetadataError> {
+        let _under_way = self.core.load.begin(1);
+        let locate = move |store: &Store| {
+            let found =
+                FenceCheck::new(store).before(&request, || search.locate(store, &request))?;
+            Ok((request, found))
+        };
+        let (request, found) = self.core.read_few(locate).await?;
+        self.open_found(&request, &found?, None).await
+    }
+
+    /// Many lookups in one round. They all see the rows of the same moment.
+    async fn look_up_all(
+        &self,
+        requests: Vec<(Lookup, Search)>,
+    ) -> Result<Vec<Result<LocatedVersion, MetadataError>>, MetadataError> {
         if requests.len() > MAX_LOOKUPS {
             let text = format!("{} lookups; {MAX_LOOKUPS} are allowed", requests.len());
             return Err(MetadataError::Malformed(text));
@@ -95,9 +160,8 @@ impl Objects {
             .core
             .read_objects(requests.len(), move |store| {
                 let mut fences = FenceCheck::new(store);
-                let locate = |request: Lookup| {
-                    let found =
-                        fences.before(&request, || object_lookup::locate(store, &request))?;
+                let locate = |(request, search): (Lookup, Search)| {
+                    let found = fences.before(&request, || search.locate(store, &request))?;
                     Ok((request, found))
                 };
                 requests
@@ -106,11 +170,11 @@ impl Objects {
                     .collect::<Result<Vec<_>, _>>()
             })
             .await?;
-        let mut answers: Vec<Result<LocatedObject, MetadataError>> = Vec::with_capacity(all.len());
+        let mut answers = Vec::with_capacity(all.len());
         for (request, found) in &all {
             let answer = match found {
                 Ok(found) => {
-                    let earlier = EarlierLookup::of(request, &all, &answers);
+                    let earlier = EarlierLookup::of(request, found.version, &all, &answers);
                     self.open_found(request, found, earlier).await
                 }
                 Err(error) => Err(error.clone()),
@@ -120,21 +184,12 @@ impl Objects {
         Ok(answers)
     }
 
-    /// Opens the result of a lookup.
-    pub(super) async fn located(
-        &self,
-        request: &Lookup,
-        found: FoundObject,
-    ) -> Result<LocatedObject, MetadataError> {
-        self.open_found(request, &found, None).await
-    }
-
     async fn open_found(
         &self,
         request: &Lookup,
         found: &FoundObject,
         earlier: Option<EarlierLookup<'_>>,
-    ) -> Result<LocatedObject, MetadataError> {
+    ) -> Result<LocatedVersion, MetadataError> {
         let valid_for_ms = self.valid_for_ms(found)?;
         let object = (found.bucket, &request.key);
         self.verify(object, found.version, found.length, &found.looked_at)
@@ -169,7 +224,7 @@ impl Objects {
             });
         }
         let parts = found.head.as_ref().and_then(|head| head.manifest);
-        Ok(LocatedObject {
+        let object = LocatedObject {
             version: found.version,
             length: found.length,
             modified: found
@@ -187,6 +242,10 @@ impl Objects {
                 .head
                 .as_ref()
                 .map_or_else(ObjectLock::default, |head| head.lock.shown()),
+        };
+        Ok(LocatedVersion {
+            object,
+            version: found.name(),
         })
     }
 

@@ -2,11 +2,10 @@
 
 use super::Objects;
 use super::conditional_writes::WriteTarget;
-use super::fence::FenceCheck;
 use super::read::{ListedAttributes, open_attributes, sealed_under, stored_with};
 use messages::metadata::{
-    DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, MetadataError,
-    ObjectVersion, SetVersioning, VersionEntry, VersionPage, Versioning, WriteCondition,
+    DeleteObject, DeletedObject, ListVersions, MetadataError, ObjectVersion, SetVersioning,
+    VersionEntry, VersionPage, Versioning, WriteCondition,
 };
 use metadata_core::errors::unexpected_reply;
 use metadata_core::keyring::BucketKey;
@@ -15,8 +14,8 @@ use metadata_state::command::{Command, DeleteVersion, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
+use metadata_state::queries::version_list;
 use metadata_state::queries::versions::FoundVersion;
-use metadata_state::queries::{object_lookup, version_list};
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_USAGE, BUCKETS, KeptVersion};
@@ -46,28 +45,6 @@ impl Objects {
             .propose(Command::Namespace(command))
             .await
             .map(drop)
-    }
-
-    pub(crate) async fn lookup_version(
-        &self,
-        request: Lookup,
-        version: Option<ObjectVersion>,
-    ) -> Result<LocatedVersion, MetadataError> {
-        let locate = move |store: &Store| {
-            let locate = || match request.version {
-                // A request that reads on names the id that it got at first, which may be gone from the bucket by now.
-                Some(_) => object_lookup::locate(store, &request),
-                None => object_lookup::locate_version(store, &request, version),
-            };
-            let found = FenceCheck::new(store).before(&request, locate)?;
-            Ok((request, found))
-        };
-        let _under_way = self.core.load.begin(1);
-        let (request, found) = self.core.read_few(locate).await?;
-        let found = found?;
-        let version = found.name();
-        let object = self.located(&request, found).await?;
-        Ok(LocatedVersion { object, version })
     }
 
     pub(crate) async fn delete_version(

@@ -478,7 +478,17 @@ impl Gateway {
             fence: None,
             with_fillers: false,
         };
-        self.server.lookup_version(lookup, version).await
+        let alone = self.server.lookup_version(lookup.clone(), version).await;
+        // The current version in the same call must not lend it anything.
+        let shared = self
+            .server
+            .lookup_versions(vec![lookup; 2], vec![None, version])
+            .await;
+        assert_eq!(
+            types::codec::encode(&shared.unwrap()[1]),
+            types::codec::encode(&alone)
+        );
+        alone
     }
 
     pub(crate) async fn delete_version(&mut self, version: Option<ObjectVersion>) -> DeletedObject {

@@ -223,6 +223,11 @@ async fn all_about(
     let quota = remote.set_quota(QuotaHolder::Bucket(bucket), QuotaChange::default());
     vec![
         told(remote.lookup_version(lookup.clone(), None).await),
+        told(
+            remote
+                .lookup_versions(vec![lookup.clone()], vec![None])
+                .await,
+        ),
         told(remote.list_versions(versions).await),
         told(remote.version_tags(bucket, key.clone(), None).await),
         told(remote.object_guards(bucket, key.clone(), None).await),
