@@ -11,13 +11,13 @@ use types::block::{SEALED_SEGMENT_BYTES, SEGMENT_BYTES};
 pub(crate) const SEGMENTS: usize = 64;
 
 pub(crate) const PROFILES: [&str; 3] = ["4+2", "8+3", "10+4"];
-pub(crate) const PROVIDERS: [&str; 3] = ["aws-lc", "ring", "portable"];
+pub(crate) const PROVIDERS: [&str; 3] = ["aws-lc", "ring", "aes-gcm"];
 
 pub(crate) fn provider(name: &str) -> Arc<dyn Provider> {
     match name {
         "aws-lc" => aws_lc(),
         "ring" => ring(),
-        "portable" => portable(),
+        "aes-gcm" => portable(),
         _ => unreachable!("{name} is not among the providers"),
     }
 }

@@ -151,7 +151,7 @@ pub fn aws_lc() -> Arc<dyn Provider> {
     Arc::new(aws_lc::AwsLc)
 }
 
-/// Pure Rust, for platforms on which AWS-LC does not build.
+/// The `aes-gcm` crate, in pure Rust.
 pub fn portable() -> Arc<dyn Provider> {
     Arc::new(portable::Portable)
 }
@@ -159,6 +159,14 @@ pub fn portable() -> Arc<dyn Provider> {
 /// The `ring` crate, which is faster on some processors.
 pub fn ring() -> Arc<dyn Provider> {
     Arc::new(ring::Ring)
+}
+
+/// The providers that this build may use.
+pub fn allowed() -> Vec<Arc<dyn Provider>> {
+    match is_fips() {
+        true => vec![aws_lc()],
+        false => vec![aws_lc(), ring(), portable()],
+    }
 }
 
 /// The provider that encrypts object data fastest on this processor. The first call measures it, for some milliseconds.

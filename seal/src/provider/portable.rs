@@ -10,7 +10,7 @@ pub(super) struct Portable;
 
 impl Provider for Portable {
     fn name(&self) -> &'static str {
-        "portable"
+        "aes-gcm"
     }
 
     fn sealer(&self, key: &RawKey) -> Box<dyn Sealer> {

@@ -86,6 +86,7 @@ struct GatewayFile {
     drain_seconds: Option<u64>,
     read_cache_mib: Option<u64>,
     transfer_memory_mib: Option<u64>,
+    crypto_provider: Option<String>,
     metadata: Option<ServerAddresses>,
     storage: Option<ServerAddresses>,
     webhooks: Option<BTreeMap<String, WebhookKeys>>,
@@ -187,6 +188,9 @@ pub(crate) struct GatewayArgs {
     /// Memory for uploads and downloads, in MiB; at least 256 [default: a sixth of the memory]
     #[arg(long, value_name = "MIB", env = "STRONGROOM_TRANSFER_MEMORY_MIB", value_parser = host::size::parse_mib)]
     transfer_memory_mib: Option<u64>,
+    /// The library that encrypts object data: aws-lc, ring or aes-gcm [default: the faster of the first two]
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_CRYPTO_PROVIDER")]
+    crypto_provider: Option<String>,
 }
 
 /// The default of `drain_seconds` with a health address.
@@ -220,6 +224,7 @@ pub(crate) struct GatewaySettings {
     pub(crate) events: Option<EventConfig>,
     read_cache: ByteCount,
     transfer_memory: ByteCount,
+    crypto_provider: Arc<dyn seal::Provider>,
 }
 
 impl GatewaySettings {
@@ -286,6 +291,7 @@ impl GatewaySettings {
                 keys.transfer_memory_mib.or(file.transfer_memory_mib),
                 Machine::this().memory,
             )?,
+            crypto_provider: crypto_provider(keys.crypto_provider.or(file.crypto_provider))?,
             drain: Duration::from_secs(drain),
             s3,
             behind_tls_proxy: keys
@@ -334,6 +340,16 @@ fn trusted_proxies(networks: &[String], mode: Option<&str>) -> Result<TrustedPro
         );
     }
     Ok(TrustedProxies { networks, mode })
+}
+
+fn crypto_provider(name: Option<String>) -> Result<Arc<dyn seal::Provider>> {
+    let Some(name) = name else {
+        return Ok(seal::provider::fastest());
+    };
+    let allowed = seal::provider::allowed();
+    let names = Vec::from_iter(allowed.iter().map(|it| it.name())).join(", ");
+    let found = allowed.into_iter().find(|it| it.name() == name);
+    found.with_context(|| format!("crypto_provider is {name:?}; this build allows {names}"))
 }
 
 /// The setting, or a part of the `machine`'s bytes.
@@ -455,7 +471,7 @@ impl RunningGateway {
             metrics,
             ready: ReadyWhen::Serving(fitness),
             drain: drain.clone(),
-            encryption: Some(seal::provider::fastest().name()),
+            encryption: Some(config.crypto_provider.name()),
             events: config.events.as_ref().map(|events| events.status.clone()),
             trial: false,
             names: NameCache::new(Arc::clone(&servers) as _),
@@ -465,7 +481,7 @@ impl RunningGateway {
             machine: Machine::this(),
             memory: config.transfer_memory,
             read_cache: config.read_cache,
-            provider: seal::provider::fastest(),
+            provider: config.crypto_provider,
             ..ClientConfig::new(process.node)
         };
         let mut limits = Limits::for_machine(Machine::this());
@@ -571,6 +587,16 @@ mod tests {
     }
 
     #[test]
+    fn crypto_provider(name: Option<String>) -> Result<Arc<dyn seal::Provider>> {
+        let Some(name) = name else {
+            return Ok(seal::provider::fastest());
+        };
+        let allowed = seal::provider::allowed();
+        let names = Vec::from_iter(allowed.iter().map(|it| it.name())).join(", ");
+        let found = allowed.into_iter().find(|it| it.name() == name);
+        found.with_context(|| format!("crypto_provider is {name:?}; this build allows {names}"))
+    }
+
     fn transfer_memory_follows_the_machine_unless_it_is_set() {
         for (set, machine, expected) in [
             (None, Some(24_576), Some(4096)),
