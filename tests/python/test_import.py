@@ -135,6 +135,26 @@ def test_a_second_run_sends_only_differences(s3, bucket, tmp_path):
     assert len(contents(s3, bucket)) == len(SMALL) + 1
 
 
+def test_empty_folders_are_named_or_kept(s3, bucket, tmp_path):
+    folder = write(tmp_path / "in", {"train/a": b"1", "valid/.DS_Store": b"2"})
+    (folder / "index/deep").mkdir(parents=True)
+    sums, hidden = tmp_path / "sums", "--exclude=.DS_Store"
+    sums.write_text(f"{sha256(b'1')}  train/a\n")
+    words = [folder, bucket, hidden, "--checksums", sums]
+    assert "empty folders: 2, such as index/deep/" in dataset("import", *words, "--tag", "v1")
+    summary, _ = run_import(*words, "--tag", "v2", "--keep-empty-folders")
+    assert (summary["files"], summary["left_behind"]) == (1, [])
+    for version, folders in (("v1", []), ("v2", ["index/deep/", "valid/"])):
+        assert set(contents(s3, f"{bucket}--{version}")) == {"train/a", *folders}
+        verify(manifest(bucket, version, tmp_path)[0], "--against", folder, hidden)
+
+    sums.write_text(f"{sha256(b'1')}  train/a\n{sha256(b'')}  valid\n")
+    assert run_import(*words, code=1)[1]["valid"] == "missing"
+    (tmp_path / "unmounted/disk").mkdir(parents=True)
+    run_import(tmp_path / "unmounted", bucket, "--delete", "--keep-empty-folders", code=1)
+    assert "train/a" in contents(s3, bucket)
+
+
 def test_objects_below_an_empty_folder_are_not_deleted(s3, bucket, tmp_path):
     """The folder may be a mount point whose disk is not mounted."""
     kept = ["disk/a", "disk/deep/b", "disk/z", "set/disk/c"]

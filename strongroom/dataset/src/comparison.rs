@@ -65,6 +65,7 @@ pub(super) fn compare(
         Spelling::Exact,
         &findings,
         |matched| match matched.sums.is_empty() {
+            true if source.is_empty_folder(&matched.file) => Ok(()),
             true if erased.contains(&matched.file.name) => {
                 let name = &matched.file.name;
                 match source.reader(&matched.file, &[], &[]).next(1) {

@@ -172,8 +172,11 @@ fn pair(files: Vec<SourceFile>, sums: &mut Vec<ListedSum>, spelling: Spelling) -
             sums: Vec::new(),
         })
         .collect();
-    for form in forms {
-        for matched in matched.iter_mut().filter(|it| it.sums.is_empty()) {
+    for (looseness, form) in forms.iter().enumerate() {
+        // A folder does not stand in for a file with its name.
+        let is_open =
+            |it: &&mut MatchedFile| it.sums.is_empty() && (looseness == 0 || !it.file.is_folder());
+        for matched in matched.iter_mut().filter(is_open) {
             let wanted = form(&matched.file.name);
             if let Some(name) = sums
                 .iter()

@@ -137,7 +137,7 @@ def import_folder(life: Life, delivery: str, bucket: Bucket, how: str) -> None:
         forms = ("small", "large", "shard" if "shards" in life.kinds else "small")
         life.deliveries[delivery] = dict(zip(keys, map(life.new_entry, forms), strict=False))
     files = life.deliveries[delivery]
-    Path(delivery).mkdir(exist_ok=True)
+    Path(delivery, "empty").mkdir(parents=True, exist_ok=True)
     for key, entry in files.items():
         Path(delivery, key).write_bytes(entry.body)
     if how == "damaged":

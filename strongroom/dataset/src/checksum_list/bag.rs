@@ -159,9 +159,7 @@ impl Bag {
         let (mut bytes, mut files, mut tag_files) = (0_u64, 0, BTreeMap::new());
         // The round reports the files that cannot be listed.
         let digest = self.source.walk(&Findings::new()?, &mut |file| {
-            // Some programs keep an empty object for each folder.
-            let is_folder = file.name.ends_with('/') && file.length == 0;
-            if self.has_in_payload(&file.name) && !is_folder {
+            if self.has_in_payload(&file.name) && !file.is_folder() {
                 (bytes, files) = (bytes.saturating_add(file.length), files + 1);
             } else if wanted.contains(&file.name) {
                 tag_files.insert(file.name.clone(), file);

@@ -40,7 +40,7 @@ use cli::output::json_text::write_json;
 use host::stdout::write_line;
 use messages::usage::LimitChange;
 use reqwest::Method;
-use round::{Import, Round};
+use round::{EmptyFolders, Import, Round};
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -68,6 +68,9 @@ pub(super) struct Options {
     /// Delete the objects that the source does not have, if everything else matches
     #[arg(long)]
     delete: bool,
+    /// Store an empty object NAME/ for each empty folder, so that a mount shows the folder
+    #[arg(long)]
+    keep_empty_folders: bool,
     /// Bring along a bucket's ETags, dates, old versions, locks and settings. Needs `strongroom bucket carry-over`
     #[arg(long, conflicts_with_all = ["checksums", "exclude"])]
     carry_over: bool,
@@ -145,6 +148,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         list: list.as_ref(),
         target,
         is_dry: options.dry_run || named_before.is_some(),
+        keeps_empty_folders: options.keep_empty_folders,
         jobs: options.reading.jobs.into(),
     };
     let carry_over = options
@@ -161,6 +165,11 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
             .transpose()?
             .unwrap_or_default(),
     );
+    if let Some(EmptyFolders { first, count }) = &round.folders_left_out {
+        left_behind.push(format!(
+            "empty folders: {count}, such as {first}; see --keep-empty-folders"
+        ));
+    }
     settle_leftovers(
         &import,
         &round,

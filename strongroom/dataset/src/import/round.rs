@@ -18,6 +18,7 @@ pub(super) struct Import<'a> {
     pub(super) target: Target<'a>,
     /// Nothing is changed.
     pub(super) is_dry: bool,
+    pub(super) keeps_empty_folders: bool,
     pub(super) jobs: usize,
 }
 
@@ -27,6 +28,7 @@ pub(super) struct Round {
     pub(super) bytes: u64,
     pub(super) source_digest: u128,
     pub(super) totals: Totals,
+    pub(super) folders_left_out: Option<EmptyFolders>,
     /// The objects that the source does not have.
     leftovers: Sorted<()>,
     pub(super) leftover_count: u64,
@@ -34,6 +36,11 @@ pub(super) struct Round {
     unknown: Sorted<String>,
     /// The SHA-256 of each file that the bucket has now.
     arrived: Sorted<String>,
+}
+
+pub(super) struct EmptyFolders {
+    pub(super) first: String,
+    pub(super) count: u64,
 }
 
 /// The files by their names. `None`: it has a problem, and is not sent.
@@ -57,7 +64,7 @@ impl Import<'_> {
             list.read(&mut |sum| sums.push(&sum))?;
         }
         let scan = self.source.scan(findings)?;
-        let plan = self.plan(&scan, sums, findings)?;
+        let (plan, folders_left_out) = self.plan(&scan, sums, findings)?;
         if !self.is_dry {
             self.target.create()?;
         } else if !self.target.exists() {
@@ -85,6 +92,7 @@ impl Import<'_> {
             bytes: scan.bytes,
             source_digest: scan.digest,
             totals,
+            folders_left_out,
             leftovers: batches.leftovers.finish()?,
             leftover_count: batches.leftover_count,
             unknown: scan.unknown,
@@ -92,14 +100,31 @@ impl Import<'_> {
         })
     }
 
-    fn plan(&self, scan: &Scan, sums: ListedSums, findings: &Findings) -> Result<Plan> {
-        let mut plan = Spool::new()?;
+    fn plan(
+        &self,
+        scan: &Scan,
+        sums: ListedSums,
+        findings: &Findings,
+    ) -> Result<(Plan, Option<EmptyFolders>)> {
+        let (mut plan, mut left_out) = (Spool::new()?, None);
         sums.join(
             &scan.by_folded_name,
             Spelling::Loose,
             findings,
             |mut matched| {
                 let name = matched.file.name.clone();
+                if self.source.is_empty_folder(&matched.file)
+                    && matched.sums.is_empty()
+                    && !self.keeps_empty_folders
+                {
+                    left_out
+                        .get_or_insert(EmptyFolders {
+                            first: name,
+                            count: 0,
+                        })
+                        .count += 1;
+                    return Ok(());
+                }
                 if self.list.is_some_and(|list| list.is_itself(&name)) {
                     matched.sums.clear();
                 }
@@ -107,7 +132,7 @@ impl Import<'_> {
                 plan.push(name, &is_right.then_some(matched))
             },
         )?;
-        plan.finish()
+        Ok((plan.finish()?, left_out))
     }
 
     fn check(&self, MatchedFile { file, sums }: &MatchedFile) -> Result<()> {
@@ -116,10 +141,10 @@ impl Import<'_> {
                 Kind::InvalidName.because("its key would be empty, or longer than 1024 bytes")
             );
         }
-        // Some programs keep an empty object for each folder. No list has those.
-        let is_folder = file.name.ends_with('/') && file.length == 0;
         match self.list {
-            Some(list) if sums.is_empty() && !is_folder && !list.need_not_have(&file.name) => {
+            Some(list)
+                if sums.is_empty() && !file.is_folder() && !list.need_not_have(&file.name) =>
+            {
                 Err(Kind::Extra.because("the list of checksums does not have it"))
             }
             _ => Ok(()),

@@ -1,6 +1,7 @@
 //! A folder as a source.
 
 use super::{Piece, SourceFile, SourceOptions};
+use crate::exclusions::Exclusions;
 use crate::findings::{Findings, Kind};
 use anyhow::{Context, Result, ensure};
 use std::fs::{self, File, Metadata};
@@ -28,16 +29,17 @@ impl Folder {
         })
     }
 
-    /// `unknown` gets the entries of [`super::Scan::unknown`].
+    /// `each` also gets the folders from which it gets nothing else. `unknown` gets the entries of [`super::Scan::unknown`].
     pub(super) fn walk(
         &self,
+        exclusions: &Exclusions,
         findings: &Findings,
         each: &mut dyn FnMut(SourceFile) -> Result<()>,
         unknown: &mut dyn FnMut(String, String) -> Result<()>,
     ) -> Result<()> {
         let relative = |path: &Path| path.strip_prefix(&self.path).unwrap_or(path).to_owned();
         // A folder follows its contents. So it has a file only if it has the last one.
-        let mut last_file = PathBuf::new();
+        let (mut last_file, mut last_taken) = (PathBuf::new(), PathBuf::new());
         let entries = WalkDir::new(&self.path).contents_first(true);
         for entry in entries.follow_links(self.follows_links) {
             let (path, metadata) =
@@ -70,6 +72,18 @@ impl Folder {
                 }
             };
             let (kind, why) = match path.to_str() {
+                Some(name)
+                    if metadata.is_dir()
+                        && !last_taken.starts_with(&path)
+                        && !exclusions.has(name) =>
+                {
+                    last_taken.clone_from(&path);
+                    each(SourceFile {
+                        name: format!("{name}/"),
+                        ..SourceFile::default()
+                    })?;
+                    continue;
+                }
                 _ if metadata.is_dir() => continue,
                 _ if metadata.is_symlink() => (
                     special(Kind::Link),
@@ -81,6 +95,9 @@ impl Folder {
                 ),
                 None => (Kind::InvalidName, "its name is not UTF-8"),
                 Some(name) => {
+                    if !exclusions.has(name) {
+                        last_taken.clone_from(&path);
+                    }
                     each(SourceFile {
                         name: name.to_owned(),
                         length: metadata.len(),
@@ -104,6 +121,9 @@ impl Folder {
     }
 
     pub(super) fn read(&self, file: &SourceFile, range: Range<u64>) -> Result<Piece> {
+        if file.is_folder() {
+            return Ok(Piece::default());
+        }
         let length = range.end - range.start;
         let mut bytes = Vec::with_capacity(usize::try_from(length)?);
         let read = File::open(self.path.join(&file.name)).and_then(|mut open| {
@@ -119,9 +139,7 @@ impl Folder {
         }
         Ok(Piece {
             bytes: bytes.into(),
-            headers: Vec::new(),
-            retention: Vec::new(),
-            md5: None,
+            ..Piece::default()
         })
     }
 }

@@ -61,7 +61,7 @@ enum Place {
     Bucket(Box<SourceBucket>),
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct SourceFile {
     /// Below the folder or the prefix.
     pub(super) name: String,
@@ -85,6 +85,7 @@ pub(super) struct Scan {
 }
 
 /// A range of a file.
+#[derive(Default)]
 pub(super) struct Piece {
     pub(super) bytes: Bytes,
     /// Its content headers and metadata, as a PUT sends them.
@@ -117,6 +118,11 @@ pub(super) struct FileReader<'a> {
 }
 
 impl SourceFile {
+    /// An empty folder, or the empty object that some programs keep for a folder. Lists of checksums have neither.
+    pub(super) fn is_folder(&self) -> bool {
+        self.name.ends_with('/') && self.length == 0
+    }
+
     /// The ETag and the date of an object.
     pub(super) fn etag_and_date(&self) -> (&str, &str) {
         self.revision.split_once(' ').unwrap_or_default()
@@ -158,6 +164,11 @@ impl Source {
         }
     }
 
+    /// Such an entry of a scan counts as no file.
+    pub(super) fn is_empty_folder(&self, file: &SourceFile) -> bool {
+        self.folder().is_some() && file.is_folder()
+    }
+
     pub(super) fn bucket(&self) -> Option<&SourceBucket> {
         match &self.place {
             Place::Folder(_) => None,
@@ -178,7 +189,8 @@ impl Source {
         let digest = self.walk_with_unknown(
             findings,
             &mut |file| {
-                (files, bytes) = (files + 1, bytes.saturating_add(file.length));
+                files += u64::from(!self.is_empty_folder(&file));
+                bytes = bytes.saturating_add(file.length);
                 spool.push(fold(&file.name), &file)
             },
             &mut |name, why| unknown.push(name, &why),
@@ -250,7 +262,7 @@ impl Source {
             each(file)
         };
         match &self.place {
-            Place::Folder(folder) => folder.walk(findings, &mut each, unknown)?,
+            Place::Folder(folder) => folder.walk(&self.exclusions, findings, &mut each, unknown)?,
             Place::Bucket(bucket) => bucket.walk(findings, &mut each)?,
         }
         Ok(digest)
