@@ -317,6 +317,7 @@ mod tests {
         ("bench objects", MEASURES),
         ("bench import", MEASURES),
         ("bench mount", MEASURES),
+        ("bench dlio", MEASURES),
         ("bench takedown", MEASURES),
         ("bench transfer", MEASURES),
         ("bench repair", MEASURES),

@@ -14,9 +14,14 @@ pub(crate) const FOLDER_FILES: u64 = 1000;
 pub(crate) struct Delivery(PathBuf);
 
 impl Delivery {
-    pub(crate) fn write(folder: &Path, files: u64, length: u64) -> Result<Self> {
+    pub(crate) fn empty(folder: &Path) -> Result<Self> {
         drop(Self(folder.to_owned()));
-        let delivery = Self(folder.to_owned());
+        fs::create_dir_all(folder)?;
+        Ok(Self(folder.to_owned()))
+    }
+
+    pub(crate) fn write(folder: &Path, files: u64, length: u64) -> Result<Self> {
+        let delivery = Self::empty(folder)?;
         delivery.put(0..files, 0, length)?;
         Ok(delivery)
     }

@@ -71,6 +71,8 @@ pub enum Bench {
     Import(import::Options),
     /// Read small files, a large file and a million names through a mount, beside rclone and s3fs; needs root
     Mount(mount::Options),
+    /// Run small workloads of MLPerf Storage on a mount, beside rclone on MinIO and the local disk; needs root
+    Dlio(mount::dlio::Options),
     /// Carry a version and a difference of 1 % between two clusters, and measure the lag of a mirror
     Transfer(transfer::Options),
     /// Erase long lists of records from a data set version
@@ -132,6 +134,7 @@ pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
         Bench::Takedown(options) => takedown::run(&Workspace::read()?, &options),
         Bench::Import(options) => import::run(&Workspace::read()?, &options),
         Bench::Mount(options) => mount::run(&Workspace::read()?, &options),
+        Bench::Dlio(options) => mount::dlio::run(&Workspace::read()?, &options),
         Bench::Repair(options) => repair::run(&options),
         Bench::Fleet { options } => {
             let mut run = command::cargo("run");

@@ -124,7 +124,8 @@ impl Python {
         command
     }
 
-    fn path(&self) -> std::ffi::OsString {
+    /// The variable `PATH`, with the programs of the environment first.
+    pub fn path(&self) -> std::ffi::OsString {
         let own = [self.environment.join("bin")];
         let inherited = std::env::var_os("PATH").unwrap_or_default();
         let all = own.into_iter().chain(std::env::split_paths(&inherited));

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-const RCLONE: &str = "--config /dev/null --s3-provider Other --s3-env-auth --read-only --no-modtime --use-server-modtime \
+const RCLONE: &str = "--read-only --no-modtime --use-server-modtime \
                       --no-checksum --s3-no-head-object --dir-cache-time 1000h --attr-timeout 1000h";
 /// Its manual recommends them for fast object stores.
 const RCLONE_STREAMS: &str = "--vfs-read-chunk-streams 16 --vfs-read-chunk-size 4M";
@@ -40,48 +40,73 @@ pub(super) struct Mounted {
 
 impl Clients<'_> {
     pub(super) fn mount(&self, client: Client, bucket: &str, options: &[&str]) -> Result<Mounted> {
-        let folder = self.folder.join("mounted");
+        let program = match client {
+            Client::Strongroom => &self.strongroom,
+            Client::Rclone | Client::RcloneWithStreams => &self.rclone,
+            Client::S3fs => &self.s3fs,
+        };
+        client.mount(program, (self.server, bucket), &self.folder, options)
+    }
+}
+
+impl Client {
+    pub(super) fn mount(
+        self,
+        program: &Path,
+        (server, bucket): (&Server, &str),
+        below: &Path,
+        options: &[&str],
+    ) -> Result<Mounted> {
+        let folder = below.join("mounted");
         fs::create_dir_all(&folder)?;
         let unmounted = fs::metadata(&folder)?.dev();
-        let mut command = self.command(client, bucket, &folder);
-        self.server.give_key(command.args(options))?;
-        let key = (&self.server.access_key, &self.server.secret_key);
+        let mut command = self.command(program, (server, bucket), &folder);
+        server.give_key(command.args(options))?;
+        let key = (&server.access_key, &server.secret_key);
         // The names that s3fs reads.
         command.envs([("AWSACCESSKEYID", key.0), ("AWSSECRETACCESSKEY", key.1)]);
         command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        let process = Guarded::start(command.stdout(Stdio::null()), None)?;
+        let process = Guarded::start(server.beside(command).stdout(Stdio::null()), None)?;
         let (mounted, began) = (Mounted { folder, process }, Instant::now());
         while fs::metadata(&mounted.folder)?.dev() == unmounted {
-            ensure!(began.elapsed() < READY_WITHIN, "{client:?} does not mount");
+            ensure!(began.elapsed() < READY_WITHIN, "{self:?} does not mount");
             std::thread::sleep(Duration::from_millis(2));
         }
         Ok(mounted)
     }
 
-    fn command(&self, client: Client, bucket: &str, folder: &Path) -> Command {
-        let url = self.server.endpoint("http").unwrap_or_default();
-        let mut command = Command::new(match client {
-            Client::Strongroom => &self.strongroom,
-            Client::Rclone | Client::RcloneWithStreams => &self.rclone,
-            Client::S3fs => &self.s3fs,
-        });
-        match client {
-            Client::Strongroom => command.args(["mount", bucket]).arg(folder),
-            Client::Rclone | Client::RcloneWithStreams => command
+    fn command(self, program: &Path, (server, bucket): (&Server, &str), folder: &Path) -> Command {
+        let url = server.endpoint("http").unwrap_or_default();
+        let mut command = Command::new(program);
+        match self {
+            Self::Strongroom => command.args(["mount", bucket]).arg(folder),
+            Self::Rclone | Self::RcloneWithStreams => command
                 .args(["mount", &format!(":s3:{bucket}")])
                 .arg(folder)
-                .args(["--s3-endpoint", url])
+                .args(rclone_remote(server))
                 .args(RCLONE.split_whitespace()),
-            Client::S3fs => {
+            Self::S3fs => {
                 let options = format!("url={url},{S3FS}");
                 command.arg(bucket).arg(folder).args(["-f", "-o", &options])
             }
         };
-        if client == Client::RcloneWithStreams {
+        if self == Self::RcloneWithStreams {
             command.args(RCLONE_STREAMS.split(' '));
         }
         command
     }
+}
+
+/// The options with which `:s3:` is this server.
+pub(super) fn rclone_remote(server: &Server) -> [&str; 5] {
+    let url = server.endpoint("http").unwrap_or_default();
+    [
+        "--config=/dev/null",
+        "--s3-provider=Other",
+        "--s3-env-auth",
+        "--s3-endpoint",
+        url,
+    ]
 }
 
 impl Drop for Mounted {

@@ -4,6 +4,7 @@
 //! runs in the later ones.
 
 mod clients;
+pub(crate) mod dlio;
 mod readers;
 
 use crate::delivery::{Delivery, FOLDER_FILES, SMALL_BYTES};
@@ -12,6 +13,7 @@ use crate::servers::{Audit, Server};
 use anyhow::{Context, Result, ensure};
 use bench_report::Report;
 use clients::{Client, Clients};
+use procfs::{CurrentSI, KernelStats};
 use readers::{read, read_at_random, read_in_order};
 use std::fs;
 use std::path::Path;
@@ -190,16 +192,25 @@ impl Bench<'_> {
             "{}/large--v1/{key}",
             server.endpoint("http").unwrap_or_default()
         ));
-        let mut pairs = Vec::new();
+        let (mut rates, mut costs, gigabytes) = (Vec::new(), Vec::new(), (mib * MIB) as f64 / 1e9);
         for _ in 0..self.rounds {
-            let own = self.rate(Client::Strongroom, "large--v1", &whole)?;
-            pairs.push((
+            let mounted = self.clients.mount(Client::Strongroom, "large--v1", &[])?;
+            let before = busy_seconds()?;
+            let own = rate(|| whole(&mounted.folder, Client::Strongroom))?;
+            let between = busy_seconds()?;
+            rates.push((
                 own,
                 rate(|| run::run_quietly(get.env_clear()).map(|()| mib))?,
             ));
+            costs.push((
+                (between - before) / gigabytes,
+                (busy_seconds()? - between) / gigabytes,
+            ));
         }
         self.report
-            .beside("  beside a plain GET by curl", "MiB/s", &pairs, None);
+            .beside("  beside a plain GET by curl", "MiB/s", &rates, None);
+        self.report
+            .beside("  processor time of the machine", "s/GB", &costs, None);
         let mounted = self.clients.mount(Client::Strongroom, "large--v1", &[])?;
         run::run_quietly(
             Command::new("diff")
@@ -293,6 +304,13 @@ impl Bench<'_> {
     fn import(&self, import: &mut Command) -> Result<()> {
         run::run_quietly(self.clients.server.give_key(import.args(["--tag", "v1"]))?)
     }
+}
+
+fn busy_seconds() -> Result<f64> {
+    let time = KernelStats::current()?.total;
+    let interrupts = time.irq.unwrap_or(0) + time.softirq.unwrap_or(0);
+    Ok((time.user + time.nice + time.system + interrupts) as f64
+        / procfs::ticks_per_second() as f64)
 }
 
 fn rate(work: impl FnOnce() -> Result<u64>) -> Result<f64> {
