@@ -104,6 +104,13 @@ impl Worker {
             (*dice.pick(&SIZES), Duration::ZERO)
         };
         self.put_of(key, length, pause, only).await;
+        // Few other operations meet a version while it is locked.
+        if self.kind == Kind::Locked
+            && let Some(version) = self.history.any_version(key, dice)
+            && !version.number.is_multiple_of(2)
+        {
+            self.remove(key, Some(version)).await;
+        }
     }
 
     async fn put_of(&self, key: u64, length: u64, pause: Duration, only: Only) {

@@ -70,7 +70,7 @@ impl Worker {
     }
 
     /// Deletes a version for good, or the null version. Some requests may bypass governance.
-    async fn remove(&self, key: u64, version: Option<Known>) {
+    pub(crate) async fn remove(&self, key: u64, version: Option<Known>) {
         let did = Did::Removed(version.map(|version| version.number));
         let begun = self.history.begin(key, did.clone());
         let named = version.map_or(ObjectVersion::Null, |version| ObjectVersion::Id(version.id));
