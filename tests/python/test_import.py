@@ -143,7 +143,8 @@ def test_empty_folders_are_named_or_kept(s3, bucket, tmp_path):
     words = [folder, bucket, hidden, "--checksums", sums]
     assert "empty folders: 2, such as index/deep/" in dataset("import", *words, "--tag", "v1")
     summary, _ = run_import(*words, "--tag", "v2", "--keep-empty-folders")
-    assert (summary["files"], summary["left_behind"]) == (1, [])
+    assert (summary["files"], summary["left_behind"]) == (3, [])
+    assert run_import(*words, "--tag", "v3", "--delete")[0]["unchanged_files"] == 3
     for version, folders in (("v1", []), ("v2", ["index/deep/", "valid/"])):
         assert set(contents(s3, f"{bucket}--{version}")) == {"train/a", *folders}
         verify(manifest(bucket, version, tmp_path)[0], "--against", folder, hidden)

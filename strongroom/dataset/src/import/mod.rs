@@ -40,7 +40,7 @@ use cli::output::json_text::write_json;
 use host::stdout::write_line;
 use messages::usage::LimitChange;
 use reqwest::Method;
-use round::{EmptyFolders, Import, Round};
+use round::{Import, Round};
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -104,11 +104,12 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
             || options.tag.is_some()
             || options.card.card.is_some()
             || options.carry_over
+            || options.keep_empty_folders
             || !options.reading.exclusions.exclude.is_empty()
             || options.delete;
         ensure!(
             !has_others,
-            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --exclude, --carry-over and --delete"
+            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --exclude, --keep-empty-folders, --carry-over and --delete"
         );
         ensure!(
             !options.dry_run,
@@ -129,6 +130,10 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
             .bucket()
             .is_some_and(|bucket| bucket.overlaps(client, &location)),
         "{location} overlaps the source; name another bucket or prefix"
+    );
+    ensure!(
+        !options.keep_empty_folders || source.folder().is_some(),
+        "--keep-empty-folders is for a folder; the empty objects of a bucket are always copied"
     );
     // A store that moves with all its history is copied as it is. Only a version makes a claim about a bag.
     let list = match options.carry_over && options.tag.is_none() {
@@ -165,7 +170,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
             .transpose()?
             .unwrap_or_default(),
     );
-    if let Some(EmptyFolders { first, count }) = &round.folders_left_out {
+    if let Some((first, count)) = &round.folders.left_out {
         left_behind.push(format!(
             "empty folders: {count}, such as {first}; see --keep-empty-folders"
         ));
@@ -414,10 +419,10 @@ fn print_summary(
     named: Option<&Version>,
     as_json: bool,
 ) -> Result<()> {
-    let totals = &round.totals;
+    let (totals, count) = (&round.totals, round.files + round.folders.kept);
     if as_json {
         return write_json(&json!({
-            "files": round.files,
+            "files": count,
             "bytes": round.bytes,
             "sent_files": totals.sent_files,
             "sent_bytes": totals.sent_bytes,
@@ -434,12 +439,12 @@ fn print_summary(
             "identity": named.and_then(|version| version.identity.as_ref()),
         }));
     }
-    let files = if round.files == 1 { "file" } else { "files" };
+    let files = if count == 1 { "file" } else { "files" };
     let sent = if import.is_dry { "to send" } else { "sent" };
     let (bytes, sent_bytes) = (size(round.bytes), size(totals.sent_bytes));
     let mut text = format!(
-        "{} {files}, {bytes}: {} {sent} ({sent_bytes}), {} unchanged",
-        round.files, totals.sent_files, totals.unchanged_files
+        "{count} {files}, {bytes}: {} {sent} ({sent_bytes}), {} unchanged",
+        totals.sent_files, totals.unchanged_files
     );
     for (count, what) in [
         (totals.old_versions, "of the sent are old versions"),

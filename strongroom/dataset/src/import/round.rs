@@ -28,7 +28,7 @@ pub(super) struct Round {
     pub(super) bytes: u64,
     pub(super) source_digest: u128,
     pub(super) totals: Totals,
-    pub(super) folders_left_out: Option<EmptyFolders>,
+    pub(super) folders: EmptyFolders,
     /// The objects that the source does not have.
     leftovers: Sorted<()>,
     pub(super) leftover_count: u64,
@@ -38,9 +38,11 @@ pub(super) struct Round {
     arrived: Sorted<String>,
 }
 
+#[derive(Default)]
 pub(super) struct EmptyFolders {
-    pub(super) first: String,
-    pub(super) count: u64,
+    pub(super) kept: u64,
+    /// The first one, and their number.
+    pub(super) left_out: Option<(String, u64)>,
 }
 
 /// The files by their names. `None`: it has a problem, and is not sent.
@@ -48,6 +50,8 @@ type Plan = Sorted<Option<MatchedFile>>;
 
 /// Gives each file of a plan its object, and puts small files together.
 struct Batches<'a> {
+    import: &'a Import<'a>,
+    folders: EmptyFolders,
     files: Records<'a, Option<MatchedFile>>,
     objects: StoredObjects<'a>,
     leftovers: Spool<()>,
@@ -64,7 +68,7 @@ impl Import<'_> {
             list.read(&mut |sum| sums.push(&sum))?;
         }
         let scan = self.source.scan(findings)?;
-        let (plan, folders_left_out) = self.plan(&scan, sums, findings)?;
+        let plan = self.plan(&scan, sums, findings)?;
         if !self.is_dry {
             self.target.create()?;
         } else if !self.target.exists() {
@@ -74,6 +78,8 @@ impl Import<'_> {
             );
         }
         let mut batches = Batches {
+            import: self,
+            folders: EmptyFolders::default(),
             files: plan.iter()?,
             objects: self.target.objects(),
             leftovers: Spool::new()?,
@@ -92,7 +98,7 @@ impl Import<'_> {
             bytes: scan.bytes,
             source_digest: scan.digest,
             totals,
-            folders_left_out,
+            folders: batches.folders,
             leftovers: batches.leftovers.finish()?,
             leftover_count: batches.leftover_count,
             unknown: scan.unknown,
@@ -100,31 +106,14 @@ impl Import<'_> {
         })
     }
 
-    fn plan(
-        &self,
-        scan: &Scan,
-        sums: ListedSums,
-        findings: &Findings,
-    ) -> Result<(Plan, Option<EmptyFolders>)> {
-        let (mut plan, mut left_out) = (Spool::new()?, None);
+    fn plan(&self, scan: &Scan, sums: ListedSums, findings: &Findings) -> Result<Plan> {
+        let mut plan = Spool::new()?;
         sums.join(
             &scan.by_folded_name,
             Spelling::Loose,
             findings,
             |mut matched| {
                 let name = matched.file.name.clone();
-                if self.source.is_empty_folder(&matched.file)
-                    && matched.sums.is_empty()
-                    && !self.keeps_empty_folders
-                {
-                    left_out
-                        .get_or_insert(EmptyFolders {
-                            first: name,
-                            count: 0,
-                        })
-                        .count += 1;
-                    return Ok(());
-                }
                 if self.list.is_some_and(|list| list.is_itself(&name)) {
                     matched.sums.clear();
                 }
@@ -132,7 +121,7 @@ impl Import<'_> {
                 plan.push(name, &is_right.then_some(matched))
             },
         )?;
-        Ok((plan.finish()?, left_out))
+        plan.finish()
     }
 
     fn check(&self, MatchedFile { file, sums }: &MatchedFile) -> Result<()> {
@@ -220,6 +209,9 @@ impl Batches<'_> {
                 Some(None) => {}
                 Some(Some(MatchedFile { file, sums })) => {
                     let (length, job) = (file.length, Job { file, sums, stored });
+                    if self.import.source.is_empty_folder(&job.file) && !self.takes_folder(&job)? {
+                        continue;
+                    }
                     if length > transfer::MAX_SMALL_BYTES {
                         return Ok(Some(vec![job]));
                     }
@@ -235,5 +227,25 @@ impl Batches<'_> {
         }
         self.small_bytes = 0;
         Ok(Some(std::mem::take(&mut self.small)))
+    }
+
+    /// A folder that the bucket has already stays. An object with its name and with bytes is not the source's.
+    fn takes_folder(&mut self, Job { file, sums, stored }: &Job) -> Result<bool> {
+        let is_taken = match stored {
+            Some(object) => object.bytes == 0,
+            None => self.import.keeps_empty_folders || !sums.is_empty(),
+        };
+        if is_taken {
+            self.folders.kept += 1;
+        } else if stored.is_some() {
+            self.leftover_count += 1;
+            self.leftovers.push(file.name.clone(), &())?;
+        } else {
+            self.folders
+                .left_out
+                .get_or_insert_with(|| (file.name.clone(), 0))
+                .1 += 1;
+        }
+        Ok(is_taken)
     }
 }

@@ -29,7 +29,7 @@ impl Folder {
         })
     }
 
-    /// `each` also gets the folders from which it gets nothing else. `unknown` gets the entries of [`super::Scan::unknown`].
+    /// `each` also gets the folders that have nothing, or only what the user leaves out. `unknown` gets the entries of [`super::Scan::unknown`].
     pub(super) fn walk(
         &self,
         exclusions: &Exclusions,
@@ -51,11 +51,17 @@ impl Folder {
                             .io_error()
                             .map_or_else(|| error.to_string(), ToString::to_string);
                         findings.add(Kind::Unreadable, &path.to_string_lossy(), why)?;
+                        last_taken = path;
                         continue;
                     }
                 };
             if !metadata.is_dir() {
                 last_file.clone_from(&path);
+                if (metadata.is_file() || !self.skips_special)
+                    && !exclusions.has(&path.to_string_lossy())
+                {
+                    last_taken.clone_from(&path);
+                }
             } else if !last_file.starts_with(&path)
                 && let Some(name) = path.to_str()
             {
@@ -75,7 +81,7 @@ impl Folder {
                 Some(name)
                     if metadata.is_dir()
                         && !last_taken.starts_with(&path)
-                        && !exclusions.has(name) =>
+                        && !exclusions.has(&format!("{name}/")) =>
                 {
                     last_taken.clone_from(&path);
                     each(SourceFile {
@@ -95,9 +101,6 @@ impl Folder {
                 ),
                 None => (Kind::InvalidName, "its name is not UTF-8"),
                 Some(name) => {
-                    if !exclusions.has(name) {
-                        last_taken.clone_from(&path);
-                    }
                     each(SourceFile {
                         name: name.to_owned(),
                         length: metadata.len(),

@@ -164,7 +164,7 @@ impl Source {
         }
     }
 
-    /// Such an entry of a scan counts as no file.
+    /// It does not count in [`Scan::files`]: a source with only such entries is empty.
     pub(super) fn is_empty_folder(&self, file: &SourceFile) -> bool {
         self.folder().is_some() && file.is_folder()
     }
