@@ -587,16 +587,6 @@ mod tests {
     }
 
     #[test]
-    fn crypto_provider(name: Option<String>) -> Result<Arc<dyn seal::Provider>> {
-        let Some(name) = name else {
-            return Ok(seal::provider::fastest());
-        };
-        let allowed = seal::provider::allowed();
-        let names = Vec::from_iter(allowed.iter().map(|it| it.name())).join(", ");
-        let found = allowed.into_iter().find(|it| it.name() == name);
-        found.with_context(|| format!("crypto_provider is {name:?}; this build allows {names}"))
-    }
-
     fn transfer_memory_follows_the_machine_unless_it_is_set() {
         for (set, machine, expected) in [
             (None, Some(24_576), Some(4096)),
