@@ -23,7 +23,7 @@ use crate::ids::{BLOCK_BYTES, File, Inode};
 use crate::lease::{LeaseTerms, Moment};
 use crate::names::Names;
 use crate::version::Version;
-use batches::BATCH_BLOCKS;
+use batches::ITEM_BLOCKS;
 use blocks::Need;
 use bytes::Bytes;
 use fetcher::{Fetcher, Lane, Order, State};
@@ -36,14 +36,14 @@ use tokio::sync::oneshot;
 use trails::{Trails, Window};
 
 /// A file of up to so many blocks is *small*: it is fetched whole. Of others, an open fetches the first block.
-const SMALL_BLOCKS: u64 = 16;
+const SMALL_BLOCKS: u64 = 64;
 /// The blocks of one position in a large file. A single read of the kernel should not look like a trail.
 const STEP_BLOCKS: u64 = 4;
 /// 64 MiB for one reader of a large file, and 128 MiB for all.
 const STREAM_WINDOW: Window = Window {
     each: 256,
     all: 512,
-    together: BATCH_BLOCKS / STEP_BLOCKS,
+    together: ITEM_BLOCKS / STEP_BLOCKS,
     credit: 0,
 };
 
