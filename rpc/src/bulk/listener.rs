@@ -6,6 +6,7 @@ use crate::connection::accept::{
     ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, listen_tcp,
 };
 use crate::connection::addresses::TransportStream;
+use crate::connection::socket::avoid_bbr;
 use crate::connection::throughput::{MinThroughput, StallGuard};
 use crate::service::Service;
 use ca::MutualTls;
@@ -75,6 +76,7 @@ impl BulkListener {
         limits: BulkLimits,
     ) -> io::Result<Self> {
         let (socket, address) = listen_tcp(address)?;
+        avoid_bbr(&socket);
         Ok(Self::open(socket, address, tls, service, limits))
     }
 

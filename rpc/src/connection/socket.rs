@@ -1,4 +1,4 @@
-//! TCP sockets with small segments, and the kernel's count of segments that it had to send again.
+//! Options of TCP sockets: small segments, congestion control, and the kernel's count of segments that it had to send again.
 
 use messages::trouble::Symptom;
 use socket2::SockRef;
@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::sync::{Arc, OnceLock};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 /// With its headers, such a segment fits into the smallest frame that IPv6 allows.
 const SMALL_SEGMENT_BYTES: u32 = 1200;
@@ -67,6 +67,19 @@ impl SocketOptions {
     }
 }
 
+/// Gives the connections of this listener Reno, which every process may choose, if the machine's default is BBR. See
+/// `docs/design/links.md#connections`.
+pub(crate) fn avoid_bbr(listener: &TcpListener) {
+    let socket = SockRef::from(listener);
+    if socket
+        .tcp_congestion()
+        .is_ok_and(|it| it.starts_with(b"bbr"))
+        && let Err(error) = socket.set_tcp_congestion(b"reno")
+    {
+        tracing::warn!(%error, "shards are sent with BBR, which slows single downloads on full links");
+    }
+}
+
 /// The beginning of the kernel's `struct tcp_info`, which only grows at its end. `libc` lacks the later fields.
 #[repr(C)]
 struct TcpInfo {
@@ -102,5 +115,26 @@ impl ResendMeter {
             );
         }
         info.total_retrans.saturating_sub(info.dsack_dups)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn accepted_connections_have_the_default_of_the_machine_unless_it_is_bbr() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        avoid_bbr(&listener);
+        let caller = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let (accepted, _) = listener.accept().await.unwrap();
+        let [default, chosen] =
+            [caller, accepted].map(|it| SockRef::from(&it).tcp_congestion().unwrap());
+        match default.starts_with(b"bbr") {
+            true => assert!(chosen.starts_with(b"reno")),
+            false => assert_eq!(chosen, default),
+        }
     }
 }

@@ -33,8 +33,6 @@ pub(super) struct Network {
     pub(super) fault: Option<Fault>,
     /// Whether gateways have their default read cache, or none.
     pub(super) read_cache: bool,
-    /// Whether storage servers send with TCP Reno, which every kernel allows, or with the machine's congestion control.
-    pub(super) reno: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,7 +89,6 @@ const SIX: Network = Network {
     gateway_rate: None,
     fault: None,
     read_cache: false,
-    reno: false,
 };
 
 /// All cases. Neighbours can often use the same cluster.
@@ -117,7 +114,6 @@ pub(super) fn all() -> Vec<Case> {
             streams("", "", SIX, direction, count);
         }
     }
-    streams("reno-", ", TCP Reno", Network { reno: true, ..SIX }, Get, 1);
     // A gateway's link carries as much as those of four storage servers. So the gateways are the narrowest side in two
     // of these networks.
     for (storage, gateways) in [(3, 1), (6, 2), (12, 1), (12, 2), (12, 4)] {

@@ -59,11 +59,6 @@ impl Site {
         let cluster = Joined::start_laid_out(programs.strongroom.clone(), "links", layout)?;
         let further = (1..network.gateways).map(|index| cluster.gateway_apart(index));
         let further_gateways = further.collect::<Result<_>>()?;
-        for machine in (0..network.storage).filter(|_| network.reno) {
-            let script = "echo reno > /proc/sys/net/ipv4/tcp_congestion_control";
-            let there = cluster.wires().on(machine, "sh", &["-c", script]);
-            run::run_beside(Command::new("ip").args(there))?;
-        }
         let mut certificate = Command::new(&programs.load);
         run::run_beside(certificate.arg("certificate").arg(cluster.folder("")))?;
         Ok(Self {
@@ -100,7 +95,7 @@ impl Site {
     /// Makes this the site of another case, and lifts its limits. False if the case needs a new site: it has other
     /// servers, or what the last case did could disturb it.
     pub(super) fn reuse(&mut self, network: Network) -> Result<bool> {
-        let servers = |it: Network| (it.storage, it.gateways, it.read_cache, it.reno);
+        let servers = |it: Network| (it.storage, it.gateways, it.read_cache);
         let is_harmless = match self.network.fault {
             None => true,
             Some(fault) => fault == Fault::Delay && network.fault == Some(fault),
