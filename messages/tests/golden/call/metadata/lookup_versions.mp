@@ -1,0 +1,1 @@
+‚¨requests‘ƒ¦bucket£key¯train/âˆ .tar¦wanted¤Part¥names‘¢IdÄ																
