@@ -147,7 +147,8 @@ def test_empty_folders_are_named_or_kept(s3, bucket, tmp_path):
     assert run_import(*words, "--tag", "v3", "--delete")[0]["unchanged_files"] == 3
     for version, folders in (("v1", []), ("v2", ["index/deep/", "valid/"])):
         assert set(contents(s3, f"{bucket}--{version}")) == {"train/a", *folders}
-        verify(manifest(bucket, version, tmp_path)[0], "--against", folder, hidden)
+        said = verify(manifest(bucket, version, tmp_path)[0], "--against", folder, hidden)
+        assert ("valid/: it is an empty folder" in said) == (not folders)
 
     sums.write_text(f"{sha256(b'1')}  train/a\n{sha256(b'')}  valid\n")
     assert run_import(*words, code=1)[1]["valid"] == "missing"

@@ -65,7 +65,11 @@ pub(super) fn compare(
         Spelling::Exact,
         &findings,
         |matched| match matched.sums.is_empty() {
-            true if source.is_empty_folder(&matched.file) => Ok(()),
+            true if source.is_empty_folder(&matched.file) => findings.add(
+                Kind::Skipped,
+                &matched.file.name,
+                "it is an empty folder, which the manifest does not have",
+            ),
             true if erased.contains(&matched.file.name) => {
                 let name = &matched.file.name;
                 match source.reader(&matched.file, &[], &[]).next(1) {

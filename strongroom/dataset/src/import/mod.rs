@@ -172,7 +172,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
     );
     if let Some((first, count)) = &round.folders.left_out {
         left_behind.push(format!(
-            "empty folders: {count}, such as {first}; see --keep-empty-folders"
+            "empty folders: {count}, such as {first}; a new version has them with --keep-empty-folders"
         ));
     }
     settle_leftovers(
