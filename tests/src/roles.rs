@@ -271,6 +271,11 @@ impl Processes {
         self.command(&["group", "create"])?;
         let certificate = self.certificate("gateway", self.add_node()?)?;
         self.gateway = self.further_gateway("gateway", &certificate)?;
+        self.start_gateway()
+    }
+
+    /// Starts the gateway, and lets commands find it.
+    pub fn start_gateway(&mut self) -> Result<()> {
         self.gateway.start()?;
         self.profile(&self.folder.join("gateway"), &self.gateway)
     }

@@ -12,10 +12,8 @@ async fn each_provider_can_be_chosen_and_reads_what_the_others_wrote() {
     for (at, name) in PROVIDERS.into_iter().enumerate() {
         cluster.gateway.stop().unwrap();
         cluster.gateway.set("STRONGROOM_CRYPTO_PROVIDER", name);
-        cluster.gateway.start().unwrap();
-        let status = cluster.gateway_command(&["status", "--json"]).unwrap();
-        let status: serde_json::Value = serde_json::from_slice(&status.stdout).unwrap();
-        assert_eq!(status["encryption"], name);
+        cluster.start_gateway().unwrap();
+        assert_eq!(cluster.status().unwrap()["encryption"], name);
         let (client, content) = (client(&cluster), Content::new(1, 300_000));
         support::put(&client, "bucket", name, content)
             .await

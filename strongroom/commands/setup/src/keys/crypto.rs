@@ -71,7 +71,12 @@ pub fn run(options: &Options) -> Result<()> {
             "keys and metadata",
             format!("AES-256-GCM, HKDF, HMAC, by {module}"),
         ),
-        ("object data", format!("AES-256-GCM, by {data}")),
+        (
+            "object data",
+            format!(
+                "AES-256-GCM, by {data} by default; `strongroom status` shows a gateway's choice"
+            ),
+        ),
         (
             "TLS",
             format!("by {module}{records}: {}", suites.join(", ")),
