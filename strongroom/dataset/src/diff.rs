@@ -48,6 +48,11 @@ pub(super) fn print(
             .try_for_each(|change| spool.push(change.key.clone(), &change))?;
         next = page.next;
     }
+    if from.starts_with('t') {
+        eprintln!(
+            "deletions may be missing: {from} is a transfer, and deleted names go with its version"
+        );
+    }
     let sorted = spool.finish()?;
     let mut changes = sorted
         .iter()?

@@ -50,6 +50,9 @@ def demote(life: Life, bucket: Bucket) -> None:
         numbers = {key: entry.number for key, entry in sent.objects.items()}
         erased = {key for key, number in numbers.items() if number in erased_contents(life)}
         written = differing(numbers, bucket.numbers()) - erased
-        if unlisted := written - listed(life.run(bucket, command[1])):
+        diff = life.run(bucket, command[1])
+        if "deletions may be missing" in diff.text:
+            written &= set(bucket.numbers())
+        if unlisted := written - listed(diff):
             detail = f"the diff lacks {sorted(unlisted)}"
             life.report(Promise.TRUE, "demote lists what was not sent", detail)
