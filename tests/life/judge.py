@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -97,23 +98,29 @@ class BucketReader:
     def check_contents(self) -> None:
         bucket = self.bucket
         listed = {Name(key, it) for it in (0, *bucket.datasets) for key in self.keys(it)}
-        for name in sorted({*bucket.names, *bucket.also, *listed}):
+        names = sorted({*bucket.names, *bucket.also, *listed})
+        keys = [it.key if it else "" for it in map(bucket.names.get, names)]
+        # At once, so that their lookups share calls.
+        with ThreadPoolExecutor(8) as readers:
+            responses = list(readers.map(self.get, names, keys))
+        for name, response in zip(names, responses, strict=True):
             expected = bucket.names.get(name)
             outcomes = [expected, *bucket.also.pop(name, ())]
-            bucket.show(name, shown := self.check_name(name, outcomes))
+            bucket.show(name, shown := self.check_name(name, response, outcomes))
             if shown and not name.version_id and name not in listed:
                 self.report("an object is listed", f"{bucket.describe(name)} is not")
             if not shown and name.dataset and name in listed:
                 bucket.notes.setdefault(name, expected.number if expected else 0)
 
-    def check_name(self, name: Name, outcomes: list[Entry | None]) -> Entry | None:
+    def check_name(
+        self, name: Name, response: Response, outcomes: list[Entry | None]
+    ) -> Entry | None:
         """Returns what the name shows. The first of the outcomes is the one that is expected."""
         bucket, destruction, expected = self.bucket, self.hall.destruction, outcomes[0]
         if destruction and expected and destruction.may_remove(bucket, name, expected):
             is_current = bucket.versioning and name == Name(name.key)
             outcomes += [None, *(bucket.past[name.key] if is_current else ())]
         entries = [it for it in outcomes if it]
-        response = self.get(name, expected.key if expected else "")
         if response.status == 400:
             response = self.get(name, "" if expected and expected.key == "client" else "client")
         if response.ok:
