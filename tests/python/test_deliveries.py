@@ -116,7 +116,9 @@ def test_a_wrong_file_is_refused_unread(bucket: str, tmp_path: pathlib.Path) -> 
     ):
         command = [os.environ["STRONGROOM_BIN"], *words]
         done = subprocess.run(command, capture_output=True, text=True, preexec_fn=limit)
-        assert done.returncode == 1 and "longer than 4 MiB" in done.stderr, done
+        # The receipt of a takedown list has each of its records.
+        mib = 128 if words[0] == "destroy" else 4
+        assert done.returncode == 1 and f"longer than {mib} MiB" in done.stderr, done
 
 
 def test_names_cannot_steer_a_terminal(s3: Any, bucket: str, tmp_path: pathlib.Path) -> None:
