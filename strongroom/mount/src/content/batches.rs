@@ -15,8 +15,6 @@ use tokio::time::{Instant, timeout};
 /// A batch is full once it has so many blocks' worth of bytes, or so many items.
 pub(super) const BATCH_BLOCKS: u64 = 128;
 pub(super) const BATCH_ITEMS: usize = 256;
-/// The longest item. Each item costs the cluster a lookup, and a download that begins slowly.
-pub(super) const ITEM_BLOCKS: u64 = 256;
 /// Items wait no longer than this for a slow batch, and no longer for its readers.
 const MAX_GATHERING: Duration = Duration::from_millis(25);
 /// With so many bytes, the cost of a request is small beside theirs, and they do not wait.
@@ -64,7 +62,7 @@ impl Item {
 
     pub(super) fn is_continued_by(&self, block: BlockId) -> bool {
         self.file.block(self.blocks.end) == block
-            && self.blocks.end - self.blocks.start < ITEM_BLOCKS
+            && self.blocks.end - self.blocks.start < BATCH_BLOCKS
     }
 }
 

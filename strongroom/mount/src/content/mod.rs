@@ -23,7 +23,7 @@ use crate::ids::{BLOCK_BYTES, File, Inode};
 use crate::lease::{LeaseTerms, Moment};
 use crate::names::Names;
 use crate::version::Version;
-use batches::ITEM_BLOCKS;
+use batches::BATCH_BLOCKS;
 use blocks::Need;
 use bytes::Bytes;
 use fetcher::{Fetcher, Lane, Order, State};
@@ -43,7 +43,7 @@ const STEP_BLOCKS: u64 = 4;
 const STREAM_WINDOW: Window = Window {
     each: 256,
     all: 512,
-    together: ITEM_BLOCKS / STEP_BLOCKS,
+    together: BATCH_BLOCKS / STEP_BLOCKS,
     credit: 0,
 };
 
