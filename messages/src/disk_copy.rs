@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use types::id::DiskId;
-use types::label::LengthPrefixedHasher;
+use types::sha256::LengthPrefixedHasher;
 
 /// The longest content of a file.
 pub const MAX_FILE_BYTES: usize = 12 << 20;

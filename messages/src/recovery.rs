@@ -13,8 +13,8 @@ use std::fmt;
 use std::str::FromStr;
 use types::codec::is_default;
 use types::id::{BucketId, NodeId};
-use types::label::LengthPrefixedHasher;
 use types::name::ObjectKey;
+use types::sha256::LengthPrefixedHasher;
 
 /// Names a recovery key: 16 hexadecimal digits of a digest of its public half.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

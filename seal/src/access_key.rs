@@ -25,7 +25,7 @@ use crate::provider::{OpenError, Provider};
 use crate::{SUITE, SUITE_ITEM_KEYS};
 use bytes::Bytes;
 use messages::accounts::AccessKeySecret;
-use types::label::LengthPrefixedHasher;
+use types::sha256::LengthPrefixedHasher;
 use zeroize::Zeroizing;
 
 /// Characters of an id, which are easy to read aloud.

@@ -45,7 +45,6 @@ pub mod provider;
 pub mod recovery;
 pub mod row;
 pub mod segment;
-pub mod sha256;
 pub mod transfer;
 pub mod wrap;
 

@@ -26,8 +26,8 @@ use crate::key_derivation::{self, COMMITMENT_BYTES};
 use crate::provider::{OpenError, Provider, RawKey};
 use crate::{SUITE, SUITE_ITEM_KEYS};
 use bytes::Bytes;
-use types::label::LengthPrefixedHasher;
 use types::secret::DataKey;
+use types::sha256::LengthPrefixedHasher;
 use types::{BlobId, BucketId, ByteCount, ClusterId, NodeId, ObjectKey, SessionId, VersionId};
 use zeroize::Zeroizing;
 

@@ -1,7 +1,7 @@
 //! Classification labels. A bucket has exactly one.
 
+use crate::sha256::LengthPrefixedHasher;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
@@ -99,28 +99,6 @@ fn split_off_ids<'a>(
         .split(',')
         .map(|id| id.parse().map_err(|_| ParseLabelError));
     Ok((before, ids.collect::<Result<_, _>>()?))
-}
-
-/// SHA-256 over fields, each after its length in four big-endian bytes. So different lists of fields never give the
-/// same input.
-#[derive(Default)]
-pub struct LengthPrefixedHasher(Sha256);
-
-impl LengthPrefixedHasher {
-    /// Appends one field.
-    ///
-    /// # Panics
-    /// When the field is 4 GiB or longer.
-    pub fn field(&mut self, bytes: &[u8]) {
-        let length = u32::try_from(bytes.len()).expect("a field is short");
-        self.0.update(length.to_be_bytes());
-        self.0.update(bytes);
-    }
-
-    /// The digest of all fields.
-    pub fn finish(self) -> [u8; 32] {
-        self.0.finalize().into()
-    }
 }
 
 #[cfg(test)]

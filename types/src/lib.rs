@@ -45,6 +45,7 @@ pub mod profile;
 pub mod reason;
 pub mod secret;
 pub mod server_names;
+pub mod sha256;
 pub mod shard;
 mod shard_key;
 pub mod size;

@@ -3,7 +3,8 @@
 use super::Bucket;
 use serde::{Deserialize, Serialize};
 use types::codec;
-use types::label::{Label, LengthPrefixedHasher};
+use types::label::Label;
+use types::sha256::LengthPrefixedHasher;
 
 /// The buckets with one name, as a gateway has seen them. A lookup or a commit with a fence is refused with
 /// [`BucketChanged`](super::MetadataError::BucketChanged) unless the buckets with the name of its bucket are still the

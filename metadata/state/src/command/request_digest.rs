@@ -13,8 +13,8 @@ use messages::metadata::{
 };
 use types::codec;
 use types::id::{BucketId, VersionId};
-use types::label::LengthPrefixedHasher;
 use types::name::ObjectKey;
+use types::sha256::LengthPrefixedHasher;
 
 pub use crate::tables::RequestDigest;
 

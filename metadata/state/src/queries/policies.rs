@@ -9,7 +9,7 @@ use bytes::Bytes;
 use messages::policies::{PolicyHolder, UserGroup};
 use std::collections::BTreeMap;
 use types::id::TenantId;
-use types::label::LengthPrefixedHasher;
+use types::sha256::LengthPrefixedHasher;
 
 /// A policy with what its document is sealed for.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 //! It has four 64-bit lanes. Each is the wrapping sum of its part of every row's SHA-256. A changed row is subtracted
 //! and added again, so the digest always equals the one that is computed from the stored rows.
 
-use seal::sha256::Sha256;
+use types::sha256::LengthPrefixedHasher;
 
 /// A sum of row hashes. It does not depend on the order in which rows came and went.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl RowsDigest {
     }
 
     fn each(&mut self, key: &[u8], value: &[u8], step: fn(u64, u64) -> u64) {
-        let mut hash = Sha256::default();
+        let mut hash = LengthPrefixedHasher::default();
         hash.field(key);
         hash.field(value);
         let hash = Self::from_bytes(hash.finish());

@@ -9,13 +9,12 @@ use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use bytes::Bytes;
 use messages::metadata::BucketSetting;
-use seal::sha256::Sha256;
 use seal::{manifest, row, wrap};
 use serde::{Deserialize, Serialize};
-use types::codec;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 use types::size::ByteCount;
+use types::{codec, sha256};
 
 /// Such a row, with its place and everything that its seals are bound to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,7 +148,7 @@ impl SealedRow {
 
     /// Digest of the row's content. `Reseal` replaces a row only if this still matches.
     pub fn digest(&self) -> [u8; 32] {
-        Sha256::of(&codec::encode(self))
+        sha256::of(&codec::encode(self))
     }
 
     /// The row that is stored in its place now.

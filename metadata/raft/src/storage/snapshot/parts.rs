@@ -5,9 +5,9 @@ use bytes::Bytes;
 use metadata_state::store;
 use metadata_state::store::ReplacementPart;
 use metadata_state::store::txn::Row;
-use seal::sha256::Sha256;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use types::sha256::LengthPrefixedHasher;
 
 pub(super) const LABEL: u8 = b'L';
 pub(super) const MANIFEST_LABEL: u8 = b'S';
@@ -110,7 +110,7 @@ pub(crate) fn decode_changes(body: &Bytes) -> Result<Vec<RowChange>, SnapshotErr
 pub(super) struct PartsChecksum {
     rows: u64,
     mutations: u64,
-    digest: Sha256,
+    digest: LengthPrefixedHasher,
 }
 
 impl PartsChecksum {

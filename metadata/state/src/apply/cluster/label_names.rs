@@ -10,8 +10,8 @@ use crate::store::txn::Txn;
 use crate::tables::{LABEL_NAMES, LabelNamesRow, LabelWord};
 use messages::approvals::ApprovalSubject;
 use types::codec;
-use types::label::LengthPrefixedHasher;
 use types::label_catalogue::{LabelEntry, MAX_ENTRIES};
+use types::sha256::LengthPrefixedHasher;
 
 /// Most names that are remembered, each entry having two at most.
 pub const MAX_LABEL_WORDS: usize = 3 * MAX_ENTRIES;
