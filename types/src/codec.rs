@@ -3,14 +3,18 @@
 //! Because of the field names, a build that knows further fields (`#[serde(default)]`) can read a value, and so can one
 //! that does not know them. The version byte is for changes that names cannot express.
 
+mod compact;
 mod decoder;
 
+pub use compact::compact;
 use decoder::Decoder;
 pub use decoder::Malformed;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// The only version so far.
+/// Every name is written out.
 pub const VERSION: u8 = 1;
+/// What [`compact()`] returns.
+const COMPACT: u8 = 2;
 /// Most rows fit, so their buffer never grows.
 const USUAL_BYTES: usize = 128;
 
@@ -21,7 +25,7 @@ pub enum DecodeError {
     #[error("the encoding is empty")]
     Empty,
     /// A later build wrote them.
-    #[error("encoding version {0} is not known to this build (it knows {VERSION})")]
+    #[error("encoding version {0} is not known to this build (it knows {VERSION} and {COMPACT})")]
     Version(u8),
     /// They are not MessagePack of this type.
     #[error("malformed encoding")]
@@ -60,9 +64,14 @@ pub fn append<T: Serialize>(bytes: &mut Vec<u8>, value: &T) {
 /// # Errors
 /// When the bytes have another version, or are no such value.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    Ok(T::deserialize(&mut decoder(bytes)?)?)
+}
+
+fn decoder(bytes: &[u8]) -> Result<Decoder<'_>, DecodeError> {
     match bytes.split_first() {
         None => Err(DecodeError::Empty),
-        Some((&VERSION, body)) => Ok(T::deserialize(&mut Decoder::new(body))?),
+        Some((&VERSION, body)) => Ok(Decoder::new(body, &[])),
+        Some((&COMPACT, body)) => Ok(Decoder::new(body, &compact::NAMES)),
         Some((&version, _)) => Err(DecodeError::Version(version)),
     }
 }

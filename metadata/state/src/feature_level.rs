@@ -61,6 +61,7 @@
 //!         condemned runs wait for their disks in one queue for each group
 //!         directories may give roles and labels
 //! 10      ticks record the date, and a retention also lasts until its date; lifecycle rules note when they were set
+//!         rows are compact; small blobs may have even shards; the catalogue of the copy on the disks may have parts
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -227,6 +228,8 @@ pub const WIDE_ERASURES: u32 = 10;
 pub const ERASURE_COUNTS: u32 = 10;
 /// A destruction may have a list of records.
 pub const TAKEDOWN_LISTS: u32 = messages::takedown::LIST_LEVEL;
+/// Rows of the namespace have numbers in place of frequent names.
+pub const COMPACT_ROWS: u32 = 10;
 
 /// The level of the cluster half.
 ///

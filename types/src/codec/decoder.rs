@@ -76,18 +76,37 @@ enum Token<'de> {
     Map(u32),
 }
 
+/// All bytes of a token, and its text if it is one.
+type RawToken<'de> = (&'de [u8], Option<&'de [u8]>);
+
 /// Reads values one after the other.
 pub(super) struct Decoder<'de> {
     rest: &'de [u8],
     depth: u32,
+    /// What a number means where a text is expected.
+    names: &'static [&'static str],
 }
 
 impl<'de> Decoder<'de> {
-    pub(super) fn new(bytes: &'de [u8]) -> Self {
+    pub(super) fn new(bytes: &'de [u8], names: &'static [&'static str]) -> Self {
         Self {
             rest: bytes,
             depth: 0,
+            names,
         }
+    }
+
+    /// `None` at the end.
+    pub(super) fn next_raw(&mut self) -> Result<Option<RawToken<'de>>, Malformed> {
+        let before = self.rest;
+        if before.is_empty() {
+            return Ok(None);
+        }
+        let text = match self.token()? {
+            Token::Text(text) => Some(text),
+            _ => None,
+        };
+        Ok(Some((&before[..before.len() - self.rest.len()], text)))
     }
 
     fn take(&mut self, length: u32) -> Result<&'de [u8], Malformed> {
@@ -185,6 +204,12 @@ impl<'de> Decoder<'de> {
         match self.token()? {
             Token::Text(text) => {
                 str::from_utf8(text).map_err(|_| Malformed::Other("a text is not UTF-8"))
+            }
+            Token::Unsigned(number) => {
+                let name = usize::try_from(number)
+                    .ok()
+                    .and_then(|it| self.names.get(it));
+                name.copied().ok_or(WRONG_TYPE)
             }
             _ => Err(WRONG_TYPE),
         }

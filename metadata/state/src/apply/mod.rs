@@ -74,6 +74,7 @@ pub use rows_ahead::fetch_ahead;
 /// # Errors
 /// When the store is broken: this server must stop.
 pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError> {
+    txn.is_compact = feature_level::of_namespace(txn)? >= feature_level::COMPACT_ROWS;
     let result = match &proposal.command {
         Command::Tick(tick) => crate::apply::namespace::sessions::tick(txn, proposal.wall, tick),
         Command::Cluster(command) => cluster::apply(txn, proposal.wall, command),

@@ -45,6 +45,8 @@ pub struct Txn<'s> {
     read: RefCell<ReadRows>,
     /// Values are encoded here, so that each is allocated once and in its final length.
     encoded: Vec<u8>,
+    /// Whether the feature level allows compact rows. It is set anew for each entry of the log.
+    pub(crate) is_compact: bool,
 }
 
 impl<'s> Txn<'s> {
@@ -54,6 +56,7 @@ impl<'s> Txn<'s> {
             changes: TableChanges::default(),
             read: RefCell::new(ReadRows::take_over(store)),
             encoded: Vec::new(),
+            is_compact: false,
         }
     }
 
@@ -69,10 +72,14 @@ impl<'s> Txn<'s> {
     }
 
     /// Sets a row to the encoding of a value.
-    pub(crate) fn put_encoded(&mut self, key: Vec<u8>, value: &impl Serialize) {
+    pub(crate) fn put_encoded(&mut self, key: Vec<u8>, value: &impl Serialize, is_numerous: bool) {
         self.encoded.clear();
         codec::append(&mut self.encoded, value);
-        self.put(key, self.encoded.clone());
+        let value = match self.is_compact && is_numerous {
+            true => codec::compact(&self.encoded),
+            false => self.encoded.clone(),
+        };
+        self.put(key, value);
     }
 
     /// Removes a row, if it is there.

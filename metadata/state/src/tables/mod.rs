@@ -469,7 +469,8 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
 
     /// Sets a row.
     pub fn put(&self, txn: &mut Txn<'_>, key: &K, value: &V) {
-        txn.put_encoded(self.key(key), value);
+        // An earlier build reads the cluster half before it learns that the level is too high.
+        txn.put_encoded(self.key(key), value, self.prefix > CLOCK.prefix);
     }
 
     /// Removes a row, if it is there.
