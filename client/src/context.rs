@@ -96,6 +96,7 @@ impl ClientContext {
 
     /// The coder of a profile. It is created once.
     pub(crate) fn coder(&self, profile: Profile) -> Arc<ErasureCoder> {
+        let profile = profile.without_cut();
         if let Some(coder) = self.coders.read().get(&profile) {
             return Arc::clone(coder);
         }

@@ -1,10 +1,11 @@
 //! Computes which chunk, shard and block contains each segment.
 //!
-//! A chunk has n ≤ k × S segments, in L = ⌈n / k⌉ rows. Data shard i has the segments [min(iL, n), min((i + 1)L, n)).
-//! Parity shards are as long as shard 0. What always holds:
+//! The data shards of a chunk are its n ≤ k × S sealed segments in order, cut into pieces of one length. With the usual
+//! [`Cut`], that length is L = ⌈n / k⌉ segments, so each segment is one block. With the even cut, a segment may lie in
+//! several blocks and shards. Parity shards are as long as shard 0. What always holds:
 //!
-//! - Each segment is in exactly one block of one data shard, and the order is kept.
-//! - Only the last segment of a blob may be short, so only the last block of a shard may be.
+//! - Only the last segment of a blob may be short, and only the last block of a shard.
+//! - The even cut never has more framed bytes than the usual one.
 //! - No block of a row is longer than that of shard 0.
 //! - All chunks of a blob are full, except for the last.
 //!
@@ -13,13 +14,16 @@
 use std::ops::Range;
 use types::Profile;
 use types::block::{self, SEAL_OVERHEAD, SEALED_SEGMENT_BYTES, SEGMENT_BYTES};
+use types::profile::Cut;
+use types::shard::record_length;
 use types::size::{ByteCount, ByteOffset};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChunkLayout {
     profile: Profile,
     segments: usize,
-    rows: usize,
+    /// Sealed length of all data shards but the last with bytes.
+    shard_bytes: usize,
     last_sealed: usize,
 }
 
@@ -30,6 +34,27 @@ pub struct BlockPosition {
     pub shard: usize,
     /// The block in that shard, which is also the row in the chunk.
     pub block: usize,
+}
+
+/// What a data shard has of some segments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardPiece {
+    pub shard: usize,
+    /// Counted from the shard's first sealed byte. Never empty.
+    pub bytes: Range<usize>,
+}
+
+impl ShardPiece {
+    /// The blocks that have its bytes.
+    pub fn blocks(&self) -> Range<usize> {
+        self.bytes.start / SEALED_SEGMENT_BYTES..self.bytes.end.div_ceil(SEALED_SEGMENT_BYTES)
+    }
+
+    /// Its bytes within one of those blocks.
+    pub fn within(&self, block: usize) -> Range<usize> {
+        let start = block * SEALED_SEGMENT_BYTES;
+        self.bytes.start.saturating_sub(start)..SEALED_SEGMENT_BYTES.min(self.bytes.end - start)
+    }
 }
 
 impl ChunkLayout {
@@ -43,21 +68,41 @@ impl ChunkLayout {
             (1..=profile.segments_per_chunk()).contains(&segments) && last_plain <= SEGMENT_BYTES,
             "{segments} segments, the last of {last_plain} bytes, are no chunk at {profile}"
         );
+        let (plain, data) = (
+            (segments - 1) * SEGMENT_BYTES + last_plain,
+            profile.data_shards(),
+        );
+        let shard_bytes = match profile.cut() {
+            Cut::Segments => segments.div_ceil(data) * SEALED_SEGMENT_BYTES,
+            Cut::Even => {
+                let shards = plain.div_ceil(ByteCount::new(Cut::EVEN_SHARD_BYTES).as_usize());
+                (plain + segments * SEAL_OVERHEAD).div_ceil(shards.clamp(1, data))
+            }
+        };
         Self {
             profile,
             segments,
-            rows: segments.div_ceil(profile.data_shards()),
+            shard_bytes,
             last_sealed: last_plain + SEAL_OVERHEAD,
         }
     }
 
-    /// The layout of the same segments under another profile, whose chunks have the same length.
+    /// The same segments and cut in a group of another profile, whose chunks have the same length.
     pub fn with_profile(&self, profile: Profile) -> Self {
-        Self::new(profile, self.segments, self.last_sealed - SEAL_OVERHEAD)
+        Self::new(
+            profile.with_cut(self.cut()),
+            self.segments,
+            self.last_sealed - SEAL_OVERHEAD,
+        )
     }
 
+    /// The profile of its group.
     pub fn profile(&self) -> Profile {
-        self.profile
+        self.profile.without_cut()
+    }
+
+    pub fn cut(&self) -> Cut {
+        self.profile.cut()
     }
 
     /// n: the number of segments.
@@ -67,37 +112,38 @@ impl ChunkLayout {
 
     /// L: the number of rows, which is that of the blocks in shard 0 and in each parity shard.
     pub fn rows(&self) -> usize {
-        self.rows
+        self.blocks(0)
     }
 
-    /// The segments of a data shard, counted from the chunk's first. Empty if the chunk ends before this shard.
-    ///
-    /// # Panics
-    /// When it is not a data shard.
-    pub fn shard_segments(&self, shard: usize) -> Range<usize> {
-        assert!(
-            shard < self.profile.data_shards(),
-            "shard {shard} holds parity"
-        );
-        let start = (shard * self.rows).min(self.segments);
-        start..(start + self.rows).min(self.segments)
+    /// Where the bytes of these segments are, in order. They count from the chunk's first.
+    pub fn pieces(&self, segments: Range<usize>) -> impl Iterator<Item = ShardPiece> + use<> {
+        let (start, each) = (segments.start * SEALED_SEGMENT_BYTES, self.shard_bytes);
+        let end = self.sealed_bytes().min(segments.end * SEALED_SEGMENT_BYTES);
+        let shards = (start / each..end.div_ceil(each)).filter(move |_| start < end);
+        shards.map(move |shard| ShardPiece {
+            shard,
+            bytes: start.saturating_sub(shard * each)..each.min(end - shard * each),
+        })
+    }
+
+    /// How many data shards have bytes. They are the first ones.
+    pub fn used_data_shards(&self) -> usize {
+        self.sealed_bytes().div_ceil(self.shard_bytes)
     }
 
     /// The number of blocks of a data or parity shard.
     pub fn blocks(&self, shard: usize) -> usize {
-        self.shard_segments(self.equally_long_data_shard(shard))
-            .len()
+        block::count(self.sealed_length(shard)) as usize
     }
 
     /// Sealed length of a data or parity shard.
     pub fn sealed_length(&self, shard: usize) -> ByteCount {
-        let segments = self.shard_segments(self.equally_long_data_shard(shard));
-        let missing = if segments.end == self.segments && !segments.is_empty() {
-            SEALED_SEGMENT_BYTES - self.last_sealed
-        } else {
-            0
-        };
-        ByteCount::new((segments.len() * SEALED_SEGMENT_BYTES - missing) as u64)
+        let before = self.equally_long_data_shard(shard) * self.shard_bytes;
+        ByteCount::new(
+            self.sealed_bytes()
+                .saturating_sub(before)
+                .min(self.shard_bytes) as u64,
+        )
     }
 
     /// Length of a shard with the checksums of its blocks, as it is sent and stored.
@@ -107,10 +153,10 @@ impl ChunkLayout {
 
     /// Sealed length of a block; 0 if the shard has no such block.
     pub fn block_length(&self, shard: usize, block: usize) -> usize {
-        let mut segments = self.shard_segments(self.equally_long_data_shard(shard));
-        segments
-            .nth(block)
-            .map_or(0, |segment| self.segment_length(segment))
+        let length = self.sealed_length(shard).as_usize();
+        length
+            .saturating_sub(block * SEALED_SEGMENT_BYTES)
+            .min(SEALED_SEGMENT_BYTES)
     }
 
     /// Sealed length of a segment, counted from the chunk's first.
@@ -123,15 +169,16 @@ impl ChunkLayout {
         }
     }
 
-    /// The position of a segment, counted from the chunk's first.
+    /// The block in which a segment begins, counted from the chunk's first.
     ///
     /// # Panics
     /// When the chunk has no such segment.
     pub fn locate(&self, segment: usize) -> BlockPosition {
         assert!(segment < self.segments, "the chunk ends before {segment}");
+        let start = segment * SEALED_SEGMENT_BYTES;
         BlockPosition {
-            shard: segment / self.rows,
-            block: segment % self.rows,
+            shard: start / self.shard_bytes,
+            block: start % self.shard_bytes / SEALED_SEGMENT_BYTES,
         }
     }
 
@@ -143,6 +190,17 @@ impl ChunkLayout {
                 u32::try_from(length).expect("S segments are far below 4 GiB")
             })
             .collect()
+    }
+
+    fn sealed_bytes(&self) -> usize {
+        (self.segments - 1) * SEALED_SEGMENT_BYTES + self.last_sealed
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        let shards = (0..self.profile.total_shards()).filter(|shard| self.blocks(*shard) > 0);
+        shards
+            .map(|shard| record_length(self.framed_length(shard)).get())
+            .sum()
     }
 
     fn equally_long_data_shard(&self, shard: usize) -> usize {
@@ -165,7 +223,15 @@ pub struct BlobLayout {
 impl BlobLayout {
     /// The layout of a blob with `length` bytes of plaintext.
     pub fn new(profile: Profile, length: ByteCount) -> Self {
+        let profile = profile.for_length(length);
         Self { profile, length }
+    }
+
+    /// The space that some of its chunks take in a group of this profile: with parity, headers and padding.
+    pub fn stored_bytes(&self, chunks: Range<u64>, group: Profile) -> u64 {
+        let stored = |chunk| self.chunk(chunk).with_profile(group).stored_bytes();
+        let last = chunks.clone().next_back();
+        last.map_or(0, |last| (last - chunks.start) * stored(0) + stored(last))
     }
 
     /// The number of segments. An empty blob has one, which is empty.

@@ -16,7 +16,7 @@ use types::codec;
 use types::id::{BlobId, BucketId, ChunkId, DiskId, NodeId, SessionId};
 use types::manifest::ChunkRun;
 use types::name::BucketName;
-use types::profile::{DiskClass, Profile};
+use types::profile::{Cut, DiskClass, Profile};
 use types::size::ByteCount;
 
 /// Below this feature level, gateways ask for no tasks: a server might not know the call.
@@ -36,6 +36,9 @@ pub struct RecodeGoal {
     /// The profile of the blobs that change their class. `None`: they get `coding`, or keep their k and m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     arrival: Option<Profile>,
+    /// `None`: each blob keeps its own, or gets that of `arrival`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cut: Option<Cut>,
 }
 
 /// A number of blobs, and their bytes.
@@ -218,6 +221,7 @@ impl RecodeGoal {
             coding: Some(profile),
             class: None,
             arrival: None,
+            cut: None,
         }
     }
 
@@ -227,10 +231,25 @@ impl RecodeGoal {
             coding: None,
             class: Some(class),
             arrival: None,
+            cut: None,
         }
     }
 
-    /// Exactly this profile.
+    /// This cut. Each blob keeps the rest of its profile.
+    pub fn cut(cut: Cut) -> Self {
+        Self {
+            coding: None,
+            class: None,
+            arrival: None,
+            cut: Some(cut),
+        }
+    }
+
+    pub fn wanted_cut(self) -> Option<Cut> {
+        self.cut
+    }
+
+    /// The k, m and class of this profile.
     pub fn profile(profile: Profile) -> Self {
         Self::coding(profile).then(Self::class(profile.class()))
     }
@@ -251,7 +270,8 @@ impl RecodeGoal {
 
     /// The class, if the goal says nothing about the coding.
     pub fn class_alone(self) -> Option<DiskClass> {
-        self.class.filter(|class| self == Self::class(*class))
+        self.class
+            .filter(|_| self.coding.is_none() && self.arrival.is_none())
     }
 
     /// The same goal for blobs that have to keep their class.
@@ -271,6 +291,7 @@ impl RecodeGoal {
             coding: later.coding.or(self.coding),
             class: later.class.or(self.class),
             arrival: later.arrival,
+            cut: later.cut.or(self.cut),
         }
     }
 
@@ -279,12 +300,12 @@ impl RecodeGoal {
         let arrival = self.arrival.filter(|it| it.class() != present.class());
         let coding = arrival.or(self.coding).unwrap_or(present);
         let class = self.class.unwrap_or(present.class());
-        if coding.class() == class {
-            return coding;
-        }
-        let count = |shards| u8::try_from(shards).expect("a profile has few shards");
-        let (data, parity) = (coding.data_shards(), coding.parity_shards());
-        Profile::new(count(data), count(parity), class).expect("k and m are those of a profile")
+        let placed = if coding.class() == class {
+            coding
+        } else {
+            coding.on(class)
+        };
+        placed.with_cut(self.cut.unwrap_or(arrival.unwrap_or(present).cut()))
     }
 }
 
@@ -298,7 +319,12 @@ impl fmt::Display for RecodeGoal {
             other => other.to_string(),
         });
         let parts: Vec<String> = coding.into_iter().chain(class).collect();
-        f.write_str(&parts.join(" on "))
+        let profile = (!parts.is_empty()).then(|| parts.join(" on "));
+        let cut = self.cut.map(|cut| match cut {
+            Cut::Even => "even shards",
+            Cut::Segments => "whole segments",
+        });
+        f.write_str(&Vec::from_iter(profile.as_deref().into_iter().chain(cut)).join(" with "))
     }
 }
 

@@ -143,7 +143,7 @@ impl ChunkCoverage {
 pub struct CoveredRun {
     pub chunks: ChunkRange,
     /// The number of segments in its last chunk. The other chunks are full. A short chunk has empty data shards, which
-    /// are on no disk.
+    /// are on no disk. An even chunk counts one for each data shard with bytes, which leaves the same shards empty.
     pub last_segments: u32,
     /// Whether its blob is deleted and disks have delete tasks for it. Its shards may be gone.
     pub condemned: bool,

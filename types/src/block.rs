@@ -63,6 +63,32 @@ pub fn frame(key: ShardKey, first: u32, sealed: &[u8], out: &mut Vec<u8>) {
     }
 }
 
+/// Appends the bytes of `pieces` to `out`, as blocks of these lengths. Their checksums are zeros.
+///
+/// # Panics
+/// When the pieces have more or fewer bytes than the blocks.
+pub fn reframe<'a>(
+    mut pieces: impl Iterator<Item = &'a [u8]>,
+    lengths: impl Iterator<Item = usize>,
+    out: &mut Vec<u8>,
+) {
+    let mut piece: &[u8] = &[];
+    for mut length in lengths {
+        while length > piece.len() {
+            out.extend_from_slice(piece);
+            length -= piece.len();
+            piece = pieces.next().expect("the pieces fill the blocks");
+        }
+        out.extend_from_slice(&piece[..length]);
+        out.extend_from_slice(&[0; CHECKSUM_BYTES]);
+        piece = &piece[length..];
+    }
+    assert!(
+        piece.is_empty() && pieces.next().is_none(),
+        "no byte is left"
+    );
+}
+
 /// Removes the checksums of framed blocks without checking them, for callers that check the tag of each segment
 /// instead. The returned pieces share `framed`'s memory.
 pub fn strip_checksums(framed: &Bytes) -> Vec<Bytes> {

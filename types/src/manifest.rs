@@ -42,9 +42,9 @@ impl ChunkRun {
         self.first_index..self.first_index + u64::from(self.chunks)
     }
 
-    /// The profile of its chunks, in a blob of `profile`.
+    /// The profile of its group, in a blob of `profile`.
     pub fn profile_in(&self, profile: Profile) -> Profile {
-        self.profile.unwrap_or(profile)
+        self.profile.unwrap_or(profile.without_cut())
     }
 }
 

@@ -1,5 +1,6 @@
 //! Coding profiles: the number and length of shards, and the class of disks.
 
+use crate::size::{ByteCount, KIB, MIB};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -54,7 +55,48 @@ impl FromStr for DiskClass {
     }
 }
 
-/// Code, k, m, S (segments per shard) and disk class. Each bucket has a profile, and each blob's row records its own.
+/// Where one data shard of a small blob ends, and the next one begins.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum Cut {
+    /// Between two segments, so that a segment is read from one disk.
+    #[default]
+    Segments,
+    /// So that they are equally long. Parity is as long as the longest, so this takes less space, and more reads.
+    Even,
+}
+
+impl Cut {
+    pub const FEATURE_LEVEL: u32 = 10;
+    /// An even cut uses a further data shard for each so many bytes. Each shard costs a header and a part of a page.
+    pub const EVEN_SHARD_BYTES: u64 = 16 * KIB;
+    /// A longer blob would save little. A shorter one is a single chunk under every profile.
+    pub const MAX_EVEN_BYTES: u64 = MIB;
+}
+
+impl fmt::Display for Cut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Segments => "segments",
+            Self::Even => "even",
+        })
+    }
+}
+
+impl FromStr for Cut {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let found = [Self::Segments, Self::Even]
+            .into_iter()
+            .find(|it| it.to_string() == text);
+        found.ok_or("the cut is even or segments")
+    }
+}
+
+/// Code, k, m, S (segments per shard), disk class and cut. Each bucket has a profile, and each blob's row records its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "RawProfile", try_from = "RawProfile")]
 pub struct Profile {
@@ -63,6 +105,7 @@ pub struct Profile {
     parity: u8,
     segments_per_shard: u16,
     class: DiskClass,
+    cut: Cut,
 }
 
 /// Why a profile is not valid.
@@ -104,6 +147,7 @@ impl Profile {
             parity,
             segments_per_shard,
             class,
+            cut: Cut::Segments,
         };
         raw.try_into()
     }
@@ -125,6 +169,7 @@ impl Profile {
             parity,
             segments_per_shard,
             class,
+            cut: Cut::Segments,
         };
         raw.try_into()
     }
@@ -167,6 +212,37 @@ impl Profile {
     /// The class of disks that it is for.
     pub fn class(self) -> DiskClass {
         self.class
+    }
+
+    pub fn cut(self) -> Cut {
+        self.cut
+    }
+
+    /// Spinning disks keep their cut: each further shard would cost them a seek.
+    #[must_use]
+    pub fn with_cut(self, cut: Cut) -> Self {
+        match self.class {
+            DiskClass::Flash => Self { cut, ..self },
+            DiskClass::Spinning => self,
+        }
+    }
+
+    /// As groups and shard records have it. They hold chunks of both cuts.
+    #[must_use]
+    pub fn without_cut(self) -> Self {
+        Self {
+            cut: Cut::Segments,
+            ..self
+        }
+    }
+
+    /// As a blob of this length has it. Only small blobs are cut evenly.
+    #[must_use]
+    pub fn for_length(self, length: ByteCount) -> Self {
+        match (Cut::EVEN_SHARD_BYTES + 1..=Cut::MAX_EVEN_BYTES).contains(&length.get()) {
+            true => self,
+            false => self.without_cut(),
+        }
     }
 
     /// The same k and m for a class of disks.
@@ -243,6 +319,8 @@ struct RawProfile {
     #[serde(rename = "s")]
     segments_per_shard: u16,
     class: DiskClass,
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    cut: Cut,
 }
 
 impl From<Profile> for RawProfile {
@@ -253,6 +331,7 @@ impl From<Profile> for RawProfile {
             parity,
             segments_per_shard,
             class,
+            cut,
         } = p;
         Self {
             code,
@@ -260,6 +339,7 @@ impl From<Profile> for RawProfile {
             parity,
             segments_per_shard,
             class,
+            cut,
         }
     }
 }
@@ -274,6 +354,7 @@ impl TryFrom<RawProfile> for Profile {
             parity,
             segments_per_shard,
             class,
+            cut,
         } = raw;
         let shards = usize::from(data) + usize::from(parity);
         if data == 0 || parity == 0 || segments_per_shard == 0 || shards > MAX_SHARDS {
@@ -289,6 +370,7 @@ impl TryFrom<RawProfile> for Profile {
             parity,
             segments_per_shard,
             class,
+            cut,
         })
     }
 }

@@ -7,6 +7,17 @@ pub use crate::shard_key::ShardKey;
 use crate::size::ByteCount;
 use serde::{Deserialize, Serialize};
 
+/// The header of a shard's record on a disk.
+pub const RECORD_HEADER_BYTES: usize = 1024;
+/// Records begin at multiples of it.
+pub const RECORD_ALIGNMENT: usize = 4096;
+
+/// The space that a shard with this payload takes on its disk. At least one zero follows the payload.
+pub fn record_length(payload: ByteCount) -> ByteCount {
+    let end = RECORD_HEADER_BYTES as u64 + payload.get() + 1;
+    ByteCount::new(end.next_multiple_of(RECORD_ALIGNMENT as u64))
+}
+
 /// BLAKE3 of a shard's encrypted bytes, without block checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]

@@ -10,12 +10,13 @@ use crate::error::GetError;
 use crate::nodes::disk_health::DiskUse;
 use crate::read::chunk_reader::on_unhealthy_disk;
 use crate::read::extent::Extent;
-use crate::read::fetch::{ReadPath, fetch_blocks};
+use crate::read::fetch::{ReadPath, fetch_blocks, fetch_from_disks};
 use crate::read::plan::{ChunkLocation, ReadPlan, ShardRead};
 use std::collections::HashSet;
 use std::sync::Arc;
 use types::manifest::ChunkRun;
 use types::placement::Group;
+use types::profile::Cut;
 
 /// Fails if `extents` cannot be read, with the error that reading them would end with.
 pub(crate) async fn check_availability<'a>(
@@ -36,9 +37,18 @@ pub(crate) async fn check_availability<'a>(
             let Some(group) = table.group(chunk.run.group) else {
                 continue;
             };
-            if seems_unavailable(context, group, &chunk, read.shard) && tried.insert(group.id) {
-                let read = ShardRead { blocks: 1, ..read };
-                fetch_blocks(context, extent, &read, ReadPath::DirectOrRebuilt).await?;
+            let mut pieces = read.pieces(&chunk.layout);
+            if let Some(piece) =
+                pieces.find(|it| seems_unavailable(context, group, &chunk, it.shard))
+                && !context.read_cache.contains(&read.cache_key(&chunk))
+                && tried.insert(group.id)
+            {
+                let (read, way) = (ShardRead { blocks: 1, ..piece }, ReadPath::DirectOrRebuilt);
+                match chunk.layout.cut() {
+                    Cut::Segments => fetch_blocks(context, extent, &read, way).await?,
+                    // The cache has segments, and this block is none.
+                    Cut::Even => fetch_from_disks(context, &chunk, &read, way).await?,
+                };
             }
         }
     }

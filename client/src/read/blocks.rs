@@ -16,7 +16,7 @@ use types::block::{self, CHECKSUM_BYTES, FRAMED_BLOCK_BYTES};
 static IN_PLACE: LazyLock<Permits> = LazyLock::new(|| Permits::new(Machine::this().scaled(64)));
 
 pub(crate) enum Blocks {
-    /// As a disk has sent them, each with its checksum. Their lengths were checked.
+    /// As a disk sends them, each with the place of a checksum. Their lengths were checked.
     Framed(Bytes),
     /// Without checksums.
     Separate(VecDeque<Bytes>),

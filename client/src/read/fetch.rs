@@ -13,12 +13,13 @@ use crate::read::blocks::Blocks;
 use crate::read::chunk_reader::{BlockCheck, ChunkReader, NotEnoughShards};
 use crate::read::extent::Extent;
 use crate::read::plan::{ChunkLocation, ShardRead};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join_all};
 use std::collections::VecDeque;
 use std::future::{Future, ready};
 use std::pin::pin;
 use tokio::time::{sleep, timeout};
 use types::block::FRAMED_BLOCK_BYTES;
+use types::profile::Cut;
 
 /// Blocks, or why they could not be read.
 type FetchResult = Result<Result<Blocks, NotEnoughShards>, GetError>;
@@ -93,7 +94,18 @@ pub(crate) async fn fetch_blocks(
         }
     };
     context.read_cache.record_miss();
-    let blocks = fetch_from_disks(context, &chunk, read, way).await?;
+    let blocks = match chunk.layout.cut() {
+        Cut::Segments => fetch_from_disks(context, &chunk, read, way).await?,
+        Cut::Even => {
+            let pieces = Vec::from_iter(read.pieces(&chunk.layout));
+            let fetches = pieces
+                .iter()
+                .map(|piece| fetch_from_disks(context, &chunk, piece, way));
+            let fetched = try_join_all(fetches).await?;
+            let fetched = Vec::from_iter(fetched.iter().map(Blocks::separate));
+            Blocks::Framed(read.join(&chunk.layout, &fetched))
+        }
+    };
     let shared = blocks.separate();
     context.read_cache.insert(key, &shared);
     if let Some(claim) = claim {
@@ -133,10 +145,11 @@ pub(super) async fn fetch_from_disks(
     }
 }
 
+/// A segment of an even chunk may have several damaged pieces, and only their checksums tell which.
 async fn read_without(reader: &ChunkReader<'_>, read: &ShardRead, suspect: usize) -> FetchResult {
     let request = reader.request(read.shard, read.rows());
     if suspect != read.shard
-        && let Some(blocks) = reader.read(&request, BlockCheck::Tag).await
+        && let Some(blocks) = reader.read(&request, BlockCheck::Checksum).await
     {
         return Ok(Ok(blocks));
     }

@@ -3,17 +3,21 @@
 //! A plan goes through the segments of a blob in order, and divides them into shard reads. What always holds:
 //!
 //! - the reads cover each segment of the range exactly once, in order, and no other;
-//! - a read stays within one data shard of one chunk, so that it is one request to one disk;
+//! - a read stays within one data shard of one chunk, so that it is one request to one disk. An even chunk is the
+//!   exception: it is planned and cached as if shard 0 had all its segments, and read in [pieces](ShardRead::pieces);
 //! - a plan holds two positions only, so that one for terabytes is as small as one for bytes.
 
 use crate::cache::read_cache::CachedRead;
+use bytes::Bytes;
+use erasure::layout::ShardPiece;
 use erasure::{BlobLayout, ChunkLayout, ErasureCoder};
+use std::collections::VecDeque;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
-use types::block::{FRAMED_BLOCK_BYTES, SEGMENT_BYTES};
+use types::block::{self, FRAMED_BLOCK_BYTES, SEGMENT_BYTES};
 use types::id::ChunkId;
 use types::manifest::ChunkRun;
-use types::profile::Profile;
+use types::profile::{Cut, Profile};
 use types::shard::ShardKey;
 use types::size::{ByteCount, ByteOffset};
 
@@ -52,6 +56,42 @@ impl ShardRead {
             first_block: self.first_block,
             blocks: self.blocks,
         }
+    }
+
+    /// The reads of disks that it needs. Under an even cut, they may have a part of a block too much at either end,
+    /// which is not reserved.
+    pub(crate) fn pieces(self, layout: &ChunkLayout) -> impl Iterator<Item = Self> + use<> {
+        layout.pieces(self.segments(layout)).map(move |piece| Self {
+            shard: piece.shard,
+            first_block: piece.blocks().start,
+            blocks: piece.blocks().len(),
+            ..self
+        })
+    }
+
+    /// Its segments as framed blocks, copied from the blocks of its [pieces](Self::pieces).
+    pub(crate) fn join(self, layout: &ChunkLayout, pieces: &[VecDeque<Bytes>]) -> Bytes {
+        fn wanted((piece, blocks): (ShardPiece, &VecDeque<Bytes>)) -> impl Iterator<Item = &[u8]> {
+            piece
+                .blocks()
+                .zip(blocks)
+                .map(move |(row, block)| &block[piece.within(row)])
+        }
+        let sealed = layout
+            .pieces(self.segments(layout))
+            .zip(pieces)
+            .flat_map(wanted);
+        let lengths = self.segments(layout).map(|it| layout.segment_length(it));
+        let mut framed =
+            Vec::with_capacity(lengths.clone().map(|it| it + block::CHECKSUM_BYTES).sum());
+        block::reframe(sealed, lengths, &mut framed);
+        framed.into()
+    }
+
+    /// Counted from the chunk's first.
+    fn segments(self, layout: &ChunkLayout) -> Range<usize> {
+        let first = self.shard * layout.rows() + self.first_block;
+        first..first + self.blocks
     }
 
     /// The block rows that it reads.
@@ -109,7 +149,8 @@ impl ReadPlan {
         Self { layouts, segments }
     }
 
-    /// The next read, of at most `most` blocks, but at least one. `None` when the range is covered.
+    /// The next read, of at most `most` blocks, but at least one. An even chunk is one read, because two would
+    /// share blocks. `None` when the range is covered.
     pub(crate) fn next(&mut self, most: usize) -> Option<ShardRead> {
         if self.segments.is_empty() {
             return None;
@@ -117,15 +158,24 @@ impl ReadPlan {
         let first_segment = self.segments.start;
         let (chunk, within) = self.layouts.blob.chunk_of(first_segment);
         let layout = self.layouts.layout(chunk);
-        let place = layout.locate(within);
-        let in_shard = layout.blocks(place.shard) - place.block;
         let wanted = usize::try_from(self.segments.end - first_segment).unwrap_or(usize::MAX);
-        let blocks = in_shard.min(wanted).min(most.max(1));
+        let (shard, first_block, blocks) = match layout.cut() {
+            Cut::Even => (0, within, wanted),
+            Cut::Segments => {
+                let place = layout.locate(within);
+                let in_shard = layout.blocks(place.shard) - place.block;
+                (
+                    place.shard,
+                    place.block,
+                    in_shard.min(wanted).min(most.max(1)),
+                )
+            }
+        };
         self.segments.start += blocks as u64;
         Some(ShardRead {
             chunk,
-            shard: place.shard,
-            first_block: place.block,
+            shard,
+            first_block,
             blocks,
             first_segment,
         })

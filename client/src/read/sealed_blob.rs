@@ -15,10 +15,11 @@ use erasure::BlobLayout;
 use futures::future::join_all;
 use std::collections::VecDeque;
 use tokio::time::timeout;
+use types::block::strip_checksums;
 use types::id::BlobId;
 use types::manifest::ChunkRun;
 use types::placement::Group;
-use types::profile::Profile;
+use types::profile::{Cut, Profile};
 use types::shard::{ChunkDescription, ShardDigest, ShardKey};
 use types::size::{ByteCount, ByteOffset};
 
@@ -62,12 +63,12 @@ impl<'a> SealedBlobReader<'a> {
             self.memory = None;
             let read = self.plan.next(usize::MAX).ok_or_else(inconsistent_answer)?;
             self.memory = Some(self.context.budget.reserve_for_read(read.bytes()).await?);
-            self.segments = self.read_shard(&read).await?;
+            self.segments = self.read_segments(&read).await?;
         }
         self.segments.pop_front().ok_or_else(inconsistent_answer)
     }
 
-    async fn read_shard(&mut self, read: &ShardRead) -> Result<VecDeque<Bytes>, GetError> {
+    async fn read_segments(&mut self, read: &ShardRead) -> Result<VecDeque<Bytes>, GetError> {
         let mut runs = self.runs.iter();
         let run = runs.find(|run| run.indexes().contains(&read.chunk));
         let run = run.ok_or_else(inconsistent_answer)?;
@@ -81,6 +82,22 @@ impl<'a> SealedBlobReader<'a> {
         if read.shard == 0 {
             self.digests = self.agreed_digests(&chunk, read.first_segment).await?;
         }
+        if layout.cut() == Cut::Segments {
+            return self.read_shard(&chunk, read).await;
+        }
+        let mut shards = Vec::new();
+        for piece in read.pieces(&layout) {
+            shards.push(self.read_shard(&chunk, &piece).await?);
+        }
+        Ok(strip_checksums(&read.join(&layout, &shards)).into())
+    }
+
+    async fn read_shard(
+        &self,
+        chunk: &ChunkLocation<'_>,
+        read: &ShardRead,
+    ) -> Result<VecDeque<Bytes>, GetError> {
+        let ChunkLocation { layout, run, .. } = chunk;
         // If the shard is not what the records say, its own disk is at fault, or one from which it was rebuilt.
         let others = (0..layout.profile().total_shards()).filter(|shard| *shard != read.shard);
         let suspects = [read.shard]
@@ -88,7 +105,7 @@ impl<'a> SealedBlobReader<'a> {
             .chain(others)
             .map(ReadPath::Without);
         for way in [ReadPath::DirectOrRebuilt].into_iter().chain(suspects) {
-            let blocks = match fetch_from_disks(self.context, &chunk, read, way).await {
+            let blocks = match fetch_from_disks(self.context, chunk, read, way).await {
                 Err(GetError::Unavailable { .. }) if way != ReadPath::DirectOrRebuilt => continue,
                 blocks => blocks?.separate(),
             };
@@ -102,7 +119,7 @@ impl<'a> SealedBlobReader<'a> {
             let shard = ShardKey::new(run.group, chunk.id, read.shard);
             tracing::warn!(%shard, "a shard does not have the digest that the records of its chunk name");
         }
-        Err(unverified(&chunk))
+        Err(unverified(chunk))
     }
 
     /// After a failure, tries again with a newer group table, if there is one.

@@ -12,6 +12,7 @@ use messages::recoding::{RecodeFailure, RecodeTask, RecodedBlob};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
+use types::profile::Cut;
 
 /// Why a blob stays as it is.
 #[derive(Debug, thiserror::Error)]
@@ -31,13 +32,16 @@ impl RecodeError {
     }
 }
 
-/// The most bytes that a task holds: one old shard, the chunk being filled, and those being written.
+/// The most bytes that a task holds: one read of the old blob, the chunk being filled, and those being written.
 pub(super) fn memory_needed(task: &RecodeTask) -> usize {
     let old = BlobLayout::new(task.profile, task.length).chunk(0);
     let new = BlobLayout::new(task.wanted, task.length);
     let chunks = usize::try_from(new.chunks()).unwrap_or(usize::MAX);
-    old.framed_length(0).as_usize()
-        + chunks.min(MAX_CHUNKS_IN_FLIGHT + 1) * memory_footprint(&new.chunk(0))
+    let read = match old.cut() {
+        Cut::Segments => old.framed_length(0).as_usize(),
+        Cut::Even => memory_footprint(&old),
+    };
+    read + chunks.min(MAX_CHUNKS_IN_FLIGHT + 1) * memory_footprint(&new.chunk(0))
 }
 
 pub(super) async fn recode(
@@ -76,6 +80,7 @@ pub(super) async fn recode(
         for _ in 0..chunk.segments() {
             filling.push_sealed(&reader.next_segment().await?);
         }
+        filling.set_cut(chunk.cut());
         assert_eq!(filling.layout(), chunk, "the segments fill the chunk");
         let (first_segment, left) = (layout.first_segment(index), layout.chunks() - index);
         pipeline.dispatch(filling, first_segment, left).await?;

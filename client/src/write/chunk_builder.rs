@@ -7,7 +7,9 @@
 //!
 //! Bytes are copied once, to their final place in a data shard, and are sealed there. That works because data shards
 //! are contiguous: the framed blocks of the chunk, in order, are the data shards one after the other, wherever each of
-//! them ends. Payloads share this buffer. What always holds: the buffer's memory is reserved until the last payload
+//! them ends. Only an even cut copies them again. Payloads share this buffer.
+//!
+//! What always holds: the buffer's memory is reserved until the last payload
 //! that shares it is dropped.
 
 use crate::budget::{BudgetExhausted, BufferBudget, FurtherMemory, Reservation};
@@ -21,7 +23,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use types::block::{self, CHECKSUM_BYTES, FRAMED_BLOCK_BYTES, SEALED_SEGMENT_BYTES, SEGMENT_BYTES};
 use types::id::{BlobId, ChunkId, GroupId};
-use types::profile::Profile;
+use types::profile::{Cut, Profile};
 use types::shard::{ChunkDescription, ShardDigest, ShardKey};
 
 /// Decides which client is slow: one that fills less than 1/8 of a chunk in 1/8 of the time for which others wait for
@@ -105,7 +107,7 @@ impl ChunkBuilder {
     pub(crate) fn new(budget: &BufferBudget, profile: Profile, memory: Reservation) -> Self {
         let capacity = memory.bytes();
         Self {
-            profile,
+            profile: profile.without_cut(),
             framed: buffer_pool::ChunkBuffer::within(capacity, budget.free_for_uploads()),
             capacity,
             seen: None,
@@ -129,6 +131,11 @@ impl ChunkBuilder {
     /// Its layout, if nothing more is added.
     pub(crate) fn layout(&self) -> ChunkLayout {
         ChunkLayout::new(self.profile, self.segments, self.last_plain)
+    }
+
+    /// The cut depends on the blob's length, so it is chosen last. No cut needs more memory than the usual one.
+    pub(crate) fn set_cut(&mut self, cut: Cut) {
+        self.profile = self.profile.with_cut(cut);
     }
 
     /// Takes as much of `data` as fits into the unsealed segment.
@@ -267,7 +274,7 @@ impl ChunkBuilder {
         budget: &BufferBudget,
         profile: Profile,
     ) -> Result<(), BudgetExhausted> {
-        self.profile = profile;
+        self.profile = profile.with_cut(self.profile.cut());
         let more = memory_footprint(&self.layout()).saturating_sub(self.memory.bytes());
         if more > 0 {
             self.more = Some(budget.reserve_for_rescue(more).await?);
@@ -286,7 +293,10 @@ impl ChunkBuilder {
     ) -> EncodedChunk {
         assert_eq!(self.framed.len(), self.begins, "no plaintext is left");
         let layout = self.layout();
-        let mut framed = self.framed;
+        let mut framed = match layout.cut() {
+            Cut::Segments => self.framed,
+            Cut::Even => data_shards_from(std::iter::once(&self.framed[..]), &layout),
+        };
         let digests = encode_rows(&mut framed, &layout, coder, place);
         let mut memory = self.memory;
         memory.shrink_to(framed.len());
@@ -296,7 +306,7 @@ impl ChunkBuilder {
             description: ChunkDescription {
                 blob,
                 first_segment,
-                profile: self.profile,
+                profile: layout.profile(),
                 data_lengths: layout.data_lengths(),
                 digests,
             },
@@ -305,6 +315,20 @@ impl ChunkBuilder {
             more: self.more,
         }
     }
+}
+
+/// Copies runs of framed blocks into the data shards of a layout.
+fn data_shards_from<'a>(
+    runs: impl Iterator<Item = &'a [u8]>,
+    layout: &ChunkLayout,
+) -> buffer_pool::ChunkBuffer {
+    let framed = runs.flat_map(|run| run.chunks(FRAMED_BLOCK_BYTES));
+    let sealed = framed.map(|block| &block[..block.len() - CHECKSUM_BYTES]);
+    let shards = layout.pieces(0..layout.segments());
+    let lengths = shards.flat_map(|shard| shard.blocks().map(move |row| shard.within(row).len()));
+    let mut out = buffer_pool::ChunkBuffer::with_capacity(memory_footprint(layout));
+    block::reframe(sealed, lengths, &mut out);
+    out
 }
 
 /// Appends the parity of a chunk to its data, fills in the checksums for its place, and returns the digest of each
@@ -379,7 +403,7 @@ fn write_checksum(key: ShardKey, row: usize, framed: &mut [u8]) {
 
 /// Where the sealed bytes of a data block lie among the framed blocks. Empty for a block that does not exist.
 fn data_block(layout: &ChunkLayout, shard: usize, row: usize) -> Range<usize> {
-    let start = (shard * layout.rows() + row) * FRAMED_BLOCK_BYTES;
+    let start = shard * layout.framed_length(0).as_usize() + row * FRAMED_BLOCK_BYTES;
     match layout.block_length(shard, row) {
         0 => 0..0,
         length => start..start + length,
@@ -430,8 +454,9 @@ impl EncodedChunk {
         place: (GroupId, ChunkId),
     ) -> Self {
         let layout = self.layout.with_profile(coder.profile());
-        let mut framed = buffer_pool::ChunkBuffer::with_capacity(memory_footprint(&layout));
-        framed.extend_from_slice(&self.framed[..self.data_end()]);
+        let shards =
+            (0..self.layout.used_data_shards()).map(|it| &self.framed[self.shard_range(it)]);
+        let mut framed = data_shards_from(shards, &layout);
         let digests = encode_rows(&mut framed, &layout, coder, place);
         Self {
             layout,
@@ -471,7 +496,7 @@ impl EncodedChunk {
         let profile = self.layout.profile();
         let length = self.layout.framed_length(shard).as_usize();
         let start = match shard.checked_sub(profile.data_shards()) {
-            None => shard * self.layout.rows() * FRAMED_BLOCK_BYTES,
+            None => shard * self.layout.framed_length(0).as_usize(),
             Some(parity) => self.data_end() + parity * length,
         };
         if length == 0 {

@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use types::manifest::CHUNKS_PER_RUN;
 use types::placement::Group;
-use types::profile::Profile;
+use types::profile::{Cut, Profile};
 
 /// How many chunks of one upload are coded and sent while the next one is filled.
 pub(crate) const MAX_CHUNKS_IN_FLIGHT: usize = 2;
@@ -31,6 +31,7 @@ pub(crate) struct ChunkPipeline {
     /// Each with its first segment.
     in_flight: VecDeque<(u64, OwnedTask<Result<WrittenChunk, PutError>>)>,
     runs: RunBuilder,
+    cut: Cut,
 }
 
 /// The group that takes the next chunks.
@@ -46,6 +47,7 @@ impl ChunkPipeline {
             place: None,
             in_flight: VecDeque::new(),
             runs: RunBuilder::default(),
+            cut: Cut::Segments,
         }
     }
 
@@ -67,6 +69,8 @@ impl ChunkPipeline {
         {
             self.finish_oldest().await?;
         }
+        assert_eq!(self.cut, Cut::Segments, "an even blob has one chunk");
+        self.cut = filling.layout().cut();
         let bytes = filling.reserved_bytes();
         let turn = self.context().budget.turn_to_send(bytes).await;
         if !self.shared.session.is_live() {
@@ -86,7 +90,7 @@ impl ChunkPipeline {
             self.finish_oldest().await?;
         }
         Ok(WrittenLocation::Runs {
-            profile: self.profile(),
+            profile: self.profile().with_cut(self.cut),
             runs: self.runs.take_runs(),
         })
     }

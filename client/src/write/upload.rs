@@ -317,7 +317,7 @@ impl Upload {
         let capacity = match self.declared {
             Some(length) if length.get() <= INLINE_LIMIT => length.as_usize() + SEAL_OVERHEAD,
             Some(length) => {
-                let layout = BlobLayout::new(self.profile(), length);
+                let layout = BlobLayout::new(self.profile().without_cut(), length);
                 memory_footprint(&layout.chunk(self.chunks))
             }
             None => full_chunk_footprint(self.profile()),
@@ -358,6 +358,13 @@ impl Upload {
         let mut filling = self.chunk.take().expect("there is a chunk to send");
         let whole = memory_footprint(&filling.layout());
         filling.reacquire(&self.context.budget, whole).await?;
+        if matches!(last, LastSegment::Yes) {
+            filling.set_cut(
+                self.profile()
+                    .for_length(ByteCount::new(self.received))
+                    .cut(),
+            );
+        }
         let left = match (last, self.declared) {
             (LastSegment::Yes, _) => 1,
             (LastSegment::No, Some(length)) => {

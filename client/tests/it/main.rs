@@ -5,6 +5,7 @@ extern crate strongroom_client as client;
 mod ack;
 mod conditions;
 mod copies;
+mod cuts;
 mod degraded;
 mod encryption;
 mod fake;

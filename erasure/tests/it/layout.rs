@@ -4,7 +4,7 @@ use erasure::layout::{BlobLayout, BlockPosition, ChunkLayout};
 use proptest::prelude::*;
 use types::Profile;
 use types::block::{SEAL_OVERHEAD, SEGMENT_BYTES};
-use types::profile::DiskClass;
+use types::profile::{Cut, DiskClass};
 use types::size::{ByteCount, ByteOffset};
 
 /// The layout of a chunk as lists: for each shard the sealed length of each block, and its segment.
@@ -61,7 +61,10 @@ fn assert_as_naive(layout: ChunkLayout, naive: &Naive) {
         assert_eq!(layout.locate(segment), *place);
         let length = naive.shards[place.shard][place.block];
         assert_eq!(layout.segment_length(segment), length);
-        assert!(layout.shard_segments(place.shard).contains(&segment));
+        let pieces = layout
+            .pieces(segment..segment + 1)
+            .map(|it| (it.shard, it.blocks()));
+        assert!(pieces.eq([(place.shard, place.block..place.block + 1)]));
     }
     for (shard, blocks) in naive.shards.iter().enumerate() {
         assert_eq!(layout.blocks(shard), blocks.len());
@@ -89,6 +92,17 @@ fn assert_as_naive(layout: ChunkLayout, naive: &Naive) {
 }
 
 proptest! {
+    /// An upload reserves memory for the usual cut, and storage servers learn only how many data shards there are.
+    #[test]
+    fn the_even_cut_fits_where_the_usual_one_does((profile, segments, last) in chunks()) {
+        let [usual, even] = [Cut::Segments, Cut::Even].map(|cut| ChunkLayout::new(profile.with_cut(cut), segments, last));
+        let framed = |it: ChunkLayout| (0..profile.total_shards()).map(|shard| it.framed_length(shard).get()).sum::<u64>();
+        prop_assert!(framed(even) <= framed(usual));
+        for (slot, shard) in (0..).zip(0..profile.total_shards()) {
+            prop_assert_eq!(profile.has_bytes(even.used_data_shards(), slot), even.blocks(shard) > 0);
+        }
+    }
+
     /// All positions and lengths are those of the naive model.
     #[test]
     fn a_chunk_is_as_a_naive_model_lays_it_out((profile, segments, last) in chunks()) {
@@ -149,8 +163,10 @@ proptest! {
 #[test]
 fn ten_segments_at_4_plus_2() {
     let layout = ChunkLayout::new("4+2".parse().unwrap(), 10, SEGMENT_BYTES);
-    let shards: Vec<_> = (0..4).map(|shard| layout.shard_segments(shard)).collect();
-    assert_eq!(shards, [0..3, 3..6, 6..9, 9..10]);
+    let shards: Vec<_> = (0..10)
+        .map(|segment| layout.locate(segment).shard)
+        .collect();
+    assert_eq!(shards, [0, 0, 0, 1, 1, 1, 2, 2, 2, 3]);
     assert_eq!(layout.rows(), 3);
 }
 
@@ -162,4 +178,22 @@ fn one_segment_is_one_block_and_its_parities() {
         .map(|shard| layout.sealed_length(shard).get())
         .collect();
     assert_eq!(lengths, [5028, 0, 0, 0, 5028, 5028]);
+}
+
+/// These lengths are on disks, so they never change.
+#[test]
+fn even_shards_at_4_plus_2() {
+    let profile = "4+2".parse::<Profile>().unwrap().with_cut(Cut::Even);
+    for (length, shards, pages) in [
+        (16_384, [16_412, 0, 0, 0], 15),
+        (16_385, [8207, 8206, 0, 0], 12),
+        (40_000, [13_343, 13_343, 13_342, 0], 20),
+        (110_000, [27_514; 4], 42),
+        (1_048_572, [262_255; 4], 390),
+        (1_048_577, [327_820, 327_820, 327_820, 65_593], 422),
+    ] {
+        let blob = BlobLayout::new(profile, ByteCount::new(length));
+        assert_eq!(blob.chunk(0).data_lengths(), shards);
+        assert_eq!(blob.stored_bytes(0..1, profile), pages * 4096, "{length}");
+    }
 }

@@ -230,6 +230,8 @@ pub const ERASURE_COUNTS: u32 = 10;
 pub const TAKEDOWN_LISTS: u32 = messages::takedown::LIST_LEVEL;
 /// Rows of the namespace have numbers in place of frequent names.
 pub const COMPACT_ROWS: u32 = 10;
+/// Small blobs may be cut evenly.
+pub const EVEN_SHARDS: u32 = types::profile::Cut::FEATURE_LEVEL;
 
 /// The level of the cluster half.
 ///

@@ -24,8 +24,10 @@ use types::{
     BlobId, ByteCount, ByteOffset, ChunkId, DiskId, Epoch, GroupId, Profile, ShardKey, block,
 };
 
-/// Length of a header.
-pub const HEADER_BYTES: usize = 1024;
+pub use types::shard::{RECORD_HEADER_BYTES as HEADER_BYTES, record_length as length};
+
+const _: () = assert!(types::shard::RECORD_ALIGNMENT == BLOCK);
+
 /// The version that this build writes, and the only one so far.
 pub const VERSION: u16 = 1;
 
@@ -95,12 +97,6 @@ pub fn check_description(chunk: &ChunkDescription, index: u8) -> Result<(), Inva
         // The index and the footers store it in 32 bits.
         && u32::try_from(chunk.payload_length(index).get()).is_ok();
     fits.then_some(()).ok_or(InvalidDescription)
-}
-
-/// Length of a record with a payload of this length.
-pub fn length(payload: ByteCount) -> ByteCount {
-    let end = HEADER_BYTES as u64 + payload.get() + 1;
-    ByteCount::new(end.next_multiple_of(BLOCK as u64))
 }
 
 /// Encodes a whole record, with a copy of the payload.

@@ -292,7 +292,7 @@ fn place(written: &WrittenLocation, table: &GroupTable) -> BlobLocation {
                     profile: table
                         .group(run.group)
                         .map(|group| group.profile)
-                        .filter(|its| its != profile),
+                        .filter(|its| *its != profile.without_cut()),
                 })
                 .collect(),
         },

@@ -5,6 +5,7 @@
 //! server that has joined a slot since then judges again.
 
 use super::Fleet;
+use erasure::BlobLayout;
 use messages::metadata::MetadataError;
 use messages::upkeep::{ChunkCoverage, ChunkRange, CoveredRun, MAX_COVERED_RUNS};
 use metadata_state::apply::first_unissued_id;
@@ -16,10 +17,10 @@ use metadata_state::tables::{
     NAMESPACE_INCARNATION, NamespaceIdKind, REPAIRS, TableKey,
 };
 use std::collections::BTreeMap;
-use types::block::SEGMENT_BYTES;
 use types::id::{BlobId, ChunkId, GroupId};
 use types::manifest::ChunkRun;
 use types::placement::Slot;
+use types::profile::Cut;
 
 impl Fleet {
     pub(crate) async fn covered(
@@ -111,10 +112,13 @@ fn last_segments(
     let Some(run) = runs.iter().find(this) else {
         return Ok(0);
     };
-    let in_chunk = profile.segments_per_chunk() as u64;
-    let last = run.first_index + u64::from(run.chunks) - 1;
-    let segments = length.get().div_ceil(SEGMENT_BYTES as u64);
-    let left = segments.saturating_sub(last * in_chunk).min(in_chunk);
+    let last = BlobLayout::new(profile, length).chunk(run.indexes().end - 1);
+    let left = match last.cut() {
+        Cut::Segments => last.segments(),
+        Cut::Even => last
+            .with_profile(run.profile_in(profile))
+            .used_data_shards(),
+    };
     Ok(u32::try_from(left).expect("a chunk has few segments"))
 }
 

@@ -66,7 +66,7 @@ impl RunJudge for Suspects<'_> {
                         chunk: chunk.id,
                         index: slot.0,
                     },
-                    is_read: chunk.is_read_from(group.profile, slot),
+                    is_read: chunk.is_read_from(slot),
                 };
                 SuspectChunk {
                     shards: chunk.slots(&group).map(shard).collect(),

@@ -1,5 +1,6 @@
 //! Which chunks and shards have a range of a blob's bytes.
 
+use erasure::{BlobLayout, ChunkLayout};
 use std::ops::Range;
 use types::block::SEGMENT_BYTES;
 use types::manifest::ChunkRun;
@@ -9,22 +10,23 @@ use types::{ByteCount, ChunkId, DiskId, Profile};
 /// A chunk with some of the bytes that are asked for.
 pub(super) struct WantedChunk {
     pub(super) id: ChunkId,
-    segments: usize,
-    /// The first and the last of its segments with such bytes.
-    wanted: (usize, usize),
+    layout: ChunkLayout,
+    /// Its segments with such bytes.
+    wanted: Range<usize>,
 }
 
 impl WantedChunk {
     /// The slots that store a shard of it.
     pub(super) fn slots(&self, group: &Group) -> impl Iterator<Item = (Slot, DiskId)> {
         let slots = group.slots().map(|(slot, member)| (slot, member.disk));
-        slots.filter(move |(slot, _)| group.profile.has_bytes(self.segments, slot.0))
+        slots.filter(move |(slot, _)| self.layout.blocks(slot.0.into()) > 0)
     }
 
     /// Whether a slot's shard has such bytes itself. If all those shards are there, a read needs no other.
-    pub(super) fn is_read_from(&self, profile: Profile, slot: Slot) -> bool {
-        let rows = self.segments.div_ceil(profile.data_shards()).max(1);
-        (self.wanted.0 / rows..=self.wanted.1 / rows).contains(&usize::from(slot.0))
+    pub(super) fn is_read_from(&self, slot: Slot) -> bool {
+        self.layout
+            .pieces(self.wanted.clone())
+            .any(|it| it.shard == usize::from(slot.0))
     }
 }
 
@@ -37,18 +39,18 @@ pub(super) fn chunks_with(
     let (in_chunk, in_segment) = (profile.segments_per_chunk() as u64, SEGMENT_BYTES as u64);
     let (first, last) = (bytes.start / in_segment, (bytes.end - 1) / in_segment);
     let wanted = first / in_chunk..=last / in_chunk;
-    let all = length.get().div_ceil(in_segment);
+    let (blob, group) = (BlobLayout::new(profile, length), run.profile_in(profile));
     let (first_chunk, first_index) = (run.first_chunk, run.first_index);
     let indexes = run.indexes().filter(move |index| wanted.contains(index));
     indexes.map(move |index| {
-        let within = |segment: u64, most: u64| {
-            let segment = segment.saturating_sub(index * in_chunk).min(most);
+        let within = |segment: u64| {
+            let segment = segment.saturating_sub(index * in_chunk).min(in_chunk);
             usize::try_from(segment).expect("a chunk has few segments")
         };
         WantedChunk {
             id: ChunkId::new(first_chunk.get() + index - first_index),
-            segments: within(all, in_chunk),
-            wanted: (within(first, in_chunk - 1), within(last, in_chunk - 1)),
+            layout: blob.chunk(index).with_profile(group),
+            wanted: within(first)..within(last + 1),
         }
     })
 }
@@ -81,7 +83,7 @@ mod tests {
         ] {
             let chunks = chunks_with((profile, ByteCount::new(length)), &run, &bytes);
             let read = |chunk: WantedChunk| -> Vec<u8> {
-                let is_read = |slot: &u8| chunk.is_read_from(profile, Slot(*slot));
+                let is_read = |slot: &u8| chunk.is_read_from(Slot(*slot));
                 (0..6).filter(is_read).collect()
             };
             assert_eq!(chunks.map(read).collect::<Vec<_>>(), wanted, "{bytes:?}");

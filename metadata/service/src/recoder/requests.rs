@@ -36,7 +36,7 @@ impl Recoder {
             Some(class) => self
                 .profile_in(id, class)
                 .await?
-                .map_or(goal, RecodeGoal::move_to),
+                .map_or(goal, |it| goal.then(RecodeGoal::move_to(it))),
             None => goal,
         };
         self.start_recodings(vec![(id, profile)], goal).await
@@ -60,7 +60,7 @@ impl Recoder {
                 .core
                 .profile_of_class(class)
                 .await?
-                .map_or(goal, RecodeGoal::move_to),
+                .map_or(goal, |it| goal.then(RecodeGoal::move_to(it))),
             None => goal,
         };
         self.start_recodings(buckets, goal).await?;
@@ -100,6 +100,7 @@ impl Recoder {
         wanted: Profile,
         present: Option<Profile>,
     ) -> Result<(), MetadataError> {
+        let wanted = wanted.without_cut();
         let read =
             move |store: &Store| Ok((LAYOUTS.contains(store, &wanted)?, Racks::read(store)?));
         let (is_laid_out, racks) = self.core.read(read).await?;
@@ -144,6 +145,13 @@ impl Recoder {
         goal: RecodeGoal,
     ) -> Result<(), MetadataError> {
         let profiles: BTreeSet<_> = buckets.iter().map(|(_, profile)| *profile).collect();
+        if let Some(cut) = goal.wanted_cut() {
+            self.core.require_level(feature_level::EVEN_SHARDS).await?;
+            if !profiles.is_empty() && profiles.iter().all(|it| goal.applied_to(*it).cut() != cut) {
+                let text = "nothing is recoded: only flash has even shards";
+                return Err(MetadataError::DisksUnchanged(text.to_owned()));
+            }
+        }
         for present in profiles {
             self.prepare_groups(goal.applied_to(present), Some(present))
                 .await?;

@@ -371,7 +371,7 @@ impl Dispatcher {
         let (class, bytes) = (row.wanted.class(), stored_bytes(row.length, row.wanted));
         let room = self.outlook.room.entry(class).or_default();
         let percent = MAX_FILL_PERCENT;
-        let wait = match self.outlook.profiles.get(&row.wanted) {
+        let wait = match self.outlook.profiles.get(&row.wanted.without_cut()) {
             None => return Ok(()),
             Some(Err(wait)) => Some(wait.clone()),
             Some(Ok(())) => {

@@ -39,6 +39,7 @@ pub(in crate::apply) fn admit_runs(
     if overlap_each_other(written) {
         return Err(Refusal::RunOverlaps.into());
     }
+    let profile = profile.without_cut();
     let mut runs = Vec::with_capacity(written.len());
     for run in written {
         let (its, missing) = admit_run(txn, session, profile, run)?;

@@ -9,12 +9,12 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use cluster_status::recoding;
 use host::stdout::write_line;
-use messages::Recodings;
 use messages::recoding::{RecodeGoal, Recoding, RecodingStatus};
+use messages::{MetadataService, Recodings};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use types::profile::DiskClass;
+use types::profile::{Cut, DiskClass};
 use types::server_names::ServerNames;
 use types::{BucketId, BucketName, Profile};
 
@@ -74,6 +74,9 @@ struct Goal {
     /// The disks to move the objects to [default: each object stays on its kind of disk]
     #[arg(long, value_name = "flash|spinning")]
     class: Option<DiskClass>,
+    /// Where shards of objects up to 1 MiB are cut on flash; even takes less space, and more disk reads [default: each object keeps its cut]
+    #[arg(long, value_name = "even|segments")]
+    cut: Option<Cut>,
 }
 
 pub fn run(options: Options) -> Result<()> {
@@ -110,6 +113,12 @@ async fn start(
     goal: RecodeGoal,
     wait: bool,
 ) -> Result<()> {
+    // An earlier server would ignore it.
+    ensure!(
+        goal.wanted_cut().is_none() || servers.feature_level().await? >= Cut::FEATURE_LEVEL,
+        "--cut needs feature level {}; see `strongroom metadata raise`",
+        Cut::FEATURE_LEVEL
+    );
     let only = buckets.one(servers).await?;
     let before = all_buckets(servers).await?;
     let begun = match only {
@@ -258,8 +267,11 @@ impl Goal {
     fn parsed(&self) -> Result<RecodeGoal> {
         let class = self.class.map(RecodeGoal::class);
         let parts = self.profile.map(RecodeGoal::coding).into_iter();
-        let goal = parts.chain(class).reduce(RecodeGoal::then);
-        goal.context("give --profile, --class or both")
+        let goal = parts
+            .chain(class)
+            .chain(self.cut.map(RecodeGoal::cut))
+            .reduce(RecodeGoal::then);
+        goal.context("give --profile, --class or --cut")
     }
 }
 

@@ -119,7 +119,8 @@ pub(super) fn enqueue(
             }
         }
     }
-    row.wanted = staging::wanted_profile(txn, id, (profile, row.wanted), goal, recoding)?;
+    row.wanted = staging::wanted_profile(txn, id, (profile, row.wanted), goal, recoding)?
+        .for_length(blob.length);
     if row.wanted == profile && !is_narrow {
         return Ok(false);
     }

@@ -127,9 +127,12 @@ pub(in crate::apply) fn catch_new_blob(
     if is_narrow(txn, &written.place)? {
         enqueue(txn, bucket.id, blob, RecodeGoal::profile(*profile), None)?;
     }
-    if *profile != bucket.profile
+    if *profile != bucket.profile.for_length(written.length)
         && let Some(row) = RECODINGS.get(txn, &bucket.id)?
-        && row.former.contains(profile)
+        && row
+            .former
+            .iter()
+            .any(|it| it.for_length(written.length) == *profile)
         && cluster_time_ms(txn)?.saturating_sub(row.began_ms) < UPLOADS_LAST_MS
     {
         queue_for(
