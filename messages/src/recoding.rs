@@ -194,6 +194,16 @@ pub struct RecodingStatus {
     pub failures: Vec<FailedBlob>,
 }
 
+/// What the blobs of a bucket take on disks. Those that lie in the metadata do not count.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketSpace {
+    pub counted: BlobTally,
+    /// With parity, headers and padding.
+    pub stored: ByteCount,
+    /// Of a large bucket, only the first blobs are counted.
+    pub is_complete: bool,
+}
+
 service! {
     /// Gives stored data another profile. Servers of older builds answer [`MetadataError::NoSuchCall`].
     ///
@@ -211,6 +221,9 @@ service! {
         /// What is being recoded, and what is kept for backups.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
         fn recoding_status() -> RecodingStatus;
+        /// Reads the locations of a bucket's blobs, for about a second at most.
+        #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
+        fn bucket_space(bucket: BucketId) -> BucketSpace;
     }
 }
 

@@ -446,6 +446,7 @@ fn member_calls(line: &Line) {
     send(line.recode_all(super::recoding::goal()));
     send(line.stop_recoding(Some(BUCKET)));
     send(line.recoding_status());
+    send(line.bucket_space(BUCKET));
     send(line.recovery_status());
     send(line.confirm_recovery_key(super::recovery::key()));
     send(line.confirm_key_files(super::recovery::proof()));

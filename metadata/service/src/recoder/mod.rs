@@ -8,6 +8,7 @@
 //! | `tasks.rs` | hands blobs to gateways, and takes their results |
 //! | `retention.rs` | releases the old locations that no backup names |
 //! | `endings.rs` | records the end of each recoding in the log of events |
+//! | `space.rs` | what a bucket takes on disks |
 //! | `status.rs` | progress for operators |
 //!
 //! Everything that matters is in rows. A new leader knows nothing of the tasks under way, and learns of them when their
@@ -18,6 +19,7 @@ mod endings;
 mod requests;
 mod retention;
 mod rounds;
+mod space;
 mod status;
 mod tasks;
 

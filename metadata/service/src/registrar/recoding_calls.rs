@@ -2,7 +2,7 @@
 
 use super::CallingOperator;
 use messages::metadata::MetadataError;
-use messages::recoding::{RecodeGoal, RecodingStatus};
+use messages::recoding::{BucketSpace, RecodeGoal, RecodingStatus};
 use types::id::BucketId;
 
 messages::recoding_calls!(answered by CallingOperator);
@@ -18,6 +18,10 @@ impl CallingOperator {
 
     async fn stop_recoding(&self, bucket: Option<BucketId>) -> Result<u64, MetadataError> {
         self.server().recoder.stop_recodings(bucket).await
+    }
+
+    async fn bucket_space(&self, bucket: BucketId) -> Result<BucketSpace, MetadataError> {
+        self.server().recoder.bucket_space(bucket).await
     }
 
     async fn recoding_status(&self) -> Result<RecodingStatus, MetadataError> {

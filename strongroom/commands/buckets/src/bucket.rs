@@ -15,12 +15,13 @@ use host::stdout::write_line;
 use messages::Sites;
 use messages::accounts::User;
 use messages::metadata::{Bucket, BucketTransfers, Dataset, MetadataError};
+use messages::recoding::BucketSpace;
 use messages::usage::{
     BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder, ResealProgress,
 };
-use messages::{AccountService, AdminService, MetadataService, UsageService};
+use messages::{AccountService, AdminService, MetadataService, Recodings, UsageService};
 use serde_json::{Value, json};
-use types::profile::DiskClass;
+use types::profile::{Cut, DiskClass};
 use types::{BucketId, BucketName};
 
 #[derive(clap::Args)]
@@ -246,8 +247,13 @@ async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result
             Err(MetadataError::NoSuchCall) => Value::Null,
             transfers => transfers_json(&transfers?),
         };
+        let space = match servers.bucket_space(of.bucket.id).await {
+            Err(MetadataError::NoSuchCall) => None,
+            space => Some(space?),
+        };
+        value["space"] = json!(space);
         let label = names.text(&of.bucket.label);
-        let mut lines = vec![table(of, owners.name(&of.bucket), &label)];
+        let mut lines = vec![table(of, owners.name(&of.bucket), &label, space)];
         lines.extend(versions.iter().map(version_text));
         tables.push(lines.join("\n"));
     }
@@ -312,7 +318,7 @@ impl OwnerNames {
     }
 }
 
-fn table(of: &BucketUsage, owner: &str, label: &str) -> String {
+fn table(of: &BucketUsage, owner: &str, label: &str, space: Option<BucketSpace>) -> String {
     let BucketUsage {
         bucket,
         usage,
@@ -335,7 +341,13 @@ fn table(of: &BucketUsage, owner: &str, label: &str) -> String {
     if bucket.owner_only {
         rows.push(row("open to", "its owner alone, since a restore"));
     }
+    if bucket.profile.cut() == Cut::Even {
+        rows.push(row("cut", "even"));
+    }
     rows.extend(quota::usage_rows(usage));
+    if let Some(space) = space.filter(|it| it.counted.blobs > 0) {
+        rows.push(row("overhead", &overhead_text(space)));
+    }
     rows.push(row("quota", &quota::quota_text(quota)));
     rows.push(row("key", &key_versions_text(key)));
     if let Some(progress) = resealing {
@@ -345,6 +357,20 @@ fn table(of: &BucketUsage, owner: &str, label: &str) -> String {
         rows.push(row("lifecycle", &lifecycle_text(lifecycle)));
     }
     display::table(&rows)
+}
+
+/// `2.31 times: 1.0 GiB take 2.3 GiB on disks`.
+fn overhead_text(space: BucketSpace) -> String {
+    let (bytes, stored) = (space.counted.bytes.get(), space.stored.get());
+    let (times, part) = (
+        stored as f64 / bytes as f64,
+        if space.is_complete { "" } else { "the first " },
+    );
+    format!(
+        "{times:.2} times: {part}{} take {} on disks",
+        display::size(bytes),
+        display::size(stored)
+    )
 }
 
 /// `carried out 2026-01-31T02:00:07Z, 1200 removed, 34.5 GiB deleted`.

@@ -18,7 +18,7 @@ use strongroom_metadata::recoding::first_unissued_chunk;
 use strongroom_metadata::tables::REVISION;
 use tokio::time::{Instant, sleep};
 use types::placement::Disk;
-use types::profile::DiskClass;
+use types::profile::{Cut, DiskClass};
 use types::{ByteCount, ChunkId, Label, NodeId};
 
 const MIB: usize = 1 << 20;
@@ -48,6 +48,31 @@ impl Site {
             expires: None,
         }
     }
+}
+
+/// Only small blobs are written again for another cut. Another coding keeps the cut.
+#[tokio::test(start_paused = true)]
+async fn the_cut_changes_there_and_back() {
+    let (site, lengths) = (Site::new().await, [10, 5000, 30_000, 700_000, 2 * MIB]);
+    for length in lengths {
+        site.put(length).await;
+    }
+    let (bucket, recoder) = (site.gateway.bucket.id, &site.gateway.server.recoder);
+    let mut pages = Vec::new();
+    for (goal, blobs, cut) in [
+        (RecodeGoal::cut(Cut::Even), 2, Cut::Even),
+        (RecodeGoal::coding(narrow()), 4, Cut::Even),
+        (RecodeGoal::cut(Cut::Segments), 2, Cut::Segments),
+    ] {
+        pages.push(recoder.bucket_space(bucket).await.unwrap().stored.get() / 4096);
+        recoder.start_recoding(bucket, goal).await.unwrap();
+        assert_eq!(site.until_ended().await.recodings[0].done.blobs, blobs);
+        assert_eq!(site.location(30_000).0.cut(), cut);
+        for length in lengths {
+            site.check(length).await.unwrap();
+        }
+    }
+    assert_eq!(pages[..2], [6 + 24 + 273 + 774, 6 + 16 + 258 + 774]);
 }
 
 /// Every object has the same bytes under the new coding, and the old shards leave the disks. A download and a batch that
