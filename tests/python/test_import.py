@@ -135,6 +135,12 @@ def test_a_second_run_sends_only_differences(s3, bucket, tmp_path):
     assert len(contents(s3, bucket)) == len(SMALL) + 1
 
 
+def test_an_import_says_what_even_shards_would_save(s3, bucket, tmp_path):
+    folder = write(tmp_path, {str(number): bytes(65_536) for number in range(128)})
+    said = dataset("import", folder, bucket)
+    assert "take 25.5 MiB on disks. With even shards they would take 15.0 MiB" in said
+
+
 def test_empty_folders_are_named_or_kept(s3, bucket, tmp_path):
     folder = write(tmp_path / "in", {"train/a": b"1", "valid/.DS_Store": b"2"})
     (folder / "index/deep").mkdir(parents=True)

@@ -93,8 +93,12 @@ fn page(
 }
 
 pub(crate) async fn head(call: &Call) -> S3Result<Response> {
-    call.permit(Access::new(LIST_BUCKET, Whole)).await?;
-    Ok(ok().with("x-amz-bucket-region", Some(call.gate.region())))
+    let permit = call.permit(Access::new(LIST_BUCKET, Whole)).await?;
+    let profile = permit.bucket().profile;
+    let profile = format!("{profile} {} {}", profile.class(), profile.cut());
+    Ok(ok()
+        .with("x-amz-bucket-region", Some(call.gate.region()))
+        .with("x-strongroom-profile", Some(profile.as_str())))
 }
 
 pub(crate) async fn location(call: &Call) -> S3Result<Response> {

@@ -19,6 +19,7 @@ mod carry_over;
 mod erased;
 mod parts;
 mod round;
+mod saving;
 mod target;
 mod transfer;
 
@@ -455,6 +456,12 @@ fn print_summary(
         if count > 0 {
             text += &format!(", {count} {what}");
         }
+    }
+    // A version that exists is only compared, under a name that no recoding takes.
+    if let Some(saving) = round.saving.as_ref().filter(|_| !import.is_dry)
+        && let Some(advice) = saving.advice(&import.target.location.bucket)
+    {
+        text += &format!("\n{advice}");
     }
     for what in left_behind {
         text += &format!("\nleft behind: {}", printable(what));

@@ -1,5 +1,6 @@
 //! One pass over the source. Its files and the bucket's objects are both in the order of keys, so they meet in one walk.
 
+use super::saving::Saving;
 use super::target::{StoredObjects, Target};
 use super::transfer::{self, Job, Totals, Transfer};
 use crate::checksum_list::ChecksumList;
@@ -29,6 +30,7 @@ pub(super) struct Round {
     pub(super) source_digest: u128,
     pub(super) totals: Totals,
     pub(super) folders: EmptyFolders,
+    pub(super) saving: Option<Saving>,
     /// The objects that the source does not have.
     leftovers: Sorted<()>,
     pub(super) leftover_count: u64,
@@ -52,6 +54,7 @@ type Plan = Sorted<Option<MatchedFile>>;
 struct Batches<'a> {
     import: &'a Import<'a>,
     folders: EmptyFolders,
+    saving: Option<Saving>,
     files: Records<'a, Option<MatchedFile>>,
     objects: StoredObjects<'a>,
     leftovers: Spool<()>,
@@ -80,6 +83,7 @@ impl Import<'_> {
         let mut batches = Batches {
             import: self,
             folders: EmptyFolders::default(),
+            saving: Saving::in_bucket(&self.target),
             files: plan.iter()?,
             objects: self.target.objects(),
             leftovers: Spool::new()?,
@@ -99,6 +103,7 @@ impl Import<'_> {
             source_digest: scan.digest,
             totals,
             folders: batches.folders,
+            saving: batches.saving,
             leftovers: batches.leftovers.finish()?,
             leftover_count: batches.leftover_count,
             unknown: scan.unknown,
@@ -211,6 +216,9 @@ impl Batches<'_> {
                     let (length, job) = (file.length, Job { file, sums, stored });
                     if self.import.source.is_empty_folder(&job.file) && !self.takes_folder(&job)? {
                         continue;
+                    }
+                    if let Some(saving) = &mut self.saving {
+                        saving.add(length);
                     }
                     if length > transfer::MAX_SMALL_BYTES {
                         return Ok(Some(vec![job]));
