@@ -7,7 +7,9 @@ use std::str::FromStr;
 use types::ByteCount;
 
 /// About three million objects in sled. Beyond that, a start after a crash takes half a minute or more.
-const SLED_OUTGROWN_BYTES: u64 = 8 << 30;
+pub const SLED_OUTGROWN_BYTES: u64 = 8 << 30;
+/// The rows of a larger snapshot would outgrow sled.
+pub const LARGE_SNAPSHOT_BYTES: u64 = 3 << 30;
 
 /// The engine that stores a server's rows. Servers of one cluster may differ in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -14,7 +14,7 @@ impl ClusterStatus {
             let (title, detail) = match cache.is_outgrown() {
                 true => (
                     format!("The rows of {server} have outgrown sled, at {size} GiB"),
-                    "Set row_engine = \"lsm\" in its configuration and restart it, one server at a time.",
+                    "Restart it, one server at a time. With as much free space, it moves them to the LSM tree, unless row_engine says sled.",
                 ),
                 false => (
                     format!("After a crash, {server} is verifying its rows{progress}"),

@@ -49,7 +49,12 @@ impl GenerationFolder {
 
     /// The generation that has the rows. If its number is lost, the store finds no rows and rebuilds them.
     pub(super) fn current(&self) -> Result<GenerationId, StoreError> {
-        let path = self.path.join(CURRENT);
+        Self::current_in(&self.path)
+    }
+
+    /// The same without the lock.
+    pub(super) fn current_in(folder: &Path) -> Result<GenerationId, StoreError> {
+        let path = folder.join(CURRENT);
         let text = match fs::read_to_string(&path) {
             // The number is not lost, and the caller would remove its generation.
             Err(error) if leaves_files_intact(&error) => return Err(at(&path, error)),

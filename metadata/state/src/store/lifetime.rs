@@ -12,7 +12,7 @@
 use super::digest::RowsDigest;
 use super::engine::{Engine, StartEngine};
 use super::error::{StoreError, at, describe};
-use super::generation_folder::sync_all;
+use super::generation_folder::{GenerationFolder, sync_all};
 use super::row_cache::AsFound;
 use super::row_format::{MARK, strip_frame};
 use super::row_walks::RowWalks;
@@ -78,6 +78,22 @@ impl Store {
         folder: &Path,
     ) -> Result<(Self, OpenOutcome), StoreError> {
         Self::open_within(start, folder, LOCK_TIMEOUT)
+    }
+
+    /// The engine that has the rows in `folder`. `None` if there are no rows.
+    ///
+    /// # Errors
+    /// When the folder cannot be read.
+    pub fn engine_in(folder: &Path) -> Result<Option<RowEngine>, StoreError> {
+        let rows = rows_folder(folder);
+        fs::read_dir(&rows)
+            .is_ok_and(|mut entries| entries.next().is_some())
+            .then(|| Ok(GenerationFolder::current_in(&rows)?.engine))
+            .transpose()
+    }
+
+    pub fn was_closed_cleanly(folder: &Path) -> bool {
+        matches!(ShutdownState::read(folder), ShutdownState::Clean(_))
     }
 
     pub(super) fn open_within(

@@ -8,15 +8,13 @@ use super::engine::{Engine, StartEngine};
 use super::error::StoreError;
 use super::generations::Generations;
 use super::write_buffer::{MAX_DELAY, WriteBuffer};
-use messages::row_cache::RowEngine;
+use messages::row_cache::{LARGE_SNAPSHOT_BYTES, RowEngine};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use types::ByteCount;
 use types::size::MIB;
 
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
-/// With more, the rows would have outgrown sled.
-const LARGE_SNAPSHOT_BYTES: u64 = 3 << 30;
 
 /// Settings of the row cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -185,7 +185,7 @@ impl RunningMetadataServer {
                 book,
                 listen: listen_address("listen", &config.listen).await?,
                 store: home.row_store(),
-                cache: sizes.cache(),
+                cache: sizes.cache(&home.row_store(), &home.log())?,
                 secrets,
                 provider,
                 registrar_config: Some(Arc::clone(&registrar)),

@@ -63,7 +63,7 @@ pub struct MetadataArgs {
     /// Where they are copied to, such as s3://backups/site-1, at the endpoint in AWS_ENDPOINT_URL [default: nowhere]
     #[arg(long, value_name = "URL", env = "STRONGROOM_BACKUP_S3")]
     pub backup_s3: Option<String>,
-    /// What stores the rows: sled, or lsm for millions of objects; a start moves them to it [default: sled]
+    /// What stores the rows: sled, or lsm for millions of objects; a start moves them to it [default: the present one, and lsm once they outgrow sled]
     #[arg(long, value_name = "ENGINE", env = "STRONGROOM_ROW_ENGINE")]
     pub row_engine: Option<RowEngine>,
     /// Memory for rows; other rows are read from disk [default: 1024]

@@ -97,7 +97,7 @@ impl MetadataSettings {
                 keys.keep_entries,
                 keys.row_cache_mib,
             )?
-            .with_engine(keys.row_engine.unwrap_or_default()),
+            .with_engine(keys.row_engine),
             renew_before_days: keys
                 .renew_before_days
                 .unwrap_or(renewal::DEFAULT_RENEW_BEFORE_DAYS),
@@ -133,7 +133,8 @@ pub(crate) struct LogSizes {
     pub(super) file: ByteCount,
     snapshot_after: ByteCount,
     keep_entries: u64,
-    cache: RowCacheConfig,
+    cache: ByteCount,
+    engine: Option<RowEngine>,
 }
 
 impl Default for LogSizes {
@@ -143,10 +144,8 @@ impl Default for LogSizes {
             file: default.log_file,
             snapshot_after: default.snapshot_after,
             keep_entries: default.keep_entries,
-            cache: RowCacheConfig {
-                engine: RowEngine::default(),
-                cache: ByteCount::new(ROW_CACHE_MIB * MIB),
-            },
+            cache: ByteCount::new(ROW_CACHE_MIB * MIB),
+            engine: None,
         }
     }
 }
@@ -179,16 +178,22 @@ impl LogSizes {
             )?,
             keep_entries,
             cache: row_cache(row_cache_mib.unwrap_or(ROW_CACHE_MIB))?,
+            engine: None,
         })
     }
 
-    fn with_engine(mut self, engine: RowEngine) -> Self {
-        self.cache.engine = engine;
-        self
+    fn with_engine(self, engine: Option<RowEngine>) -> Self {
+        Self { engine, ..self }
     }
 
-    pub(super) fn cache(self) -> RowCacheConfig {
-        self.cache
+    pub(super) fn cache(self, rows: &Path, log: &Path) -> Result<RowCacheConfig> {
+        let engine = self
+            .engine
+            .map_or_else(|| super::row_engine::suitable(rows, log), Ok)?;
+        Ok(RowCacheConfig {
+            engine,
+            cache: self.cache,
+        })
     }
 
     pub(super) fn raft_config(self, node: NodeId) -> NodeConfig {
@@ -201,14 +206,12 @@ impl LogSizes {
     }
 }
 
-fn row_cache(mib: u64) -> Result<RowCacheConfig> {
+fn row_cache(mib: u64) -> Result<ByteCount> {
     ensure!(
         (16..=1 << 20).contains(&mib),
         "row_cache_mib is {mib}; it must be 16 to 1048576"
     );
-    let cache = ByteCount::new(mib * MIB);
-    let engine = RowEngine::default();
-    Ok(RowCacheConfig { engine, cache })
+    Ok(ByteCount::new(mib * MIB))
 }
 
 #[cfg(test)]
@@ -245,7 +248,7 @@ mod tests {
         let default = LogSizes::new(None, None, None, None).unwrap();
         assert_eq!(default, LogSizes::default());
         let set = LogSizes::new(Some(1), Some(1024), Some(100), Some(16)).unwrap();
-        assert_eq!(set.cache().cache, ByteCount::new(16 * MIB));
+        assert_eq!(set.cache, ByteCount::new(16 * MIB));
         let on = set.raft_config(NodeId::new(3));
         assert_eq!(on.node, NodeId::new(3));
         assert_eq!(on.log_file, ByteCount::new(MIB));

@@ -30,6 +30,7 @@ pub mod metadata_settings;
 pub(crate) mod process_config;
 mod processor_load;
 mod remembered_servers;
+mod row_engine;
 pub mod shared_settings;
 pub mod storage;
 pub(crate) mod storage_part;
