@@ -17,13 +17,34 @@ use types::sha256::LengthPrefixedHasher;
 
 /// The longest content of a file.
 pub const MAX_FILE_BYTES: usize = 12 << 20;
-/// The longest call or answer: a file, or the names of 100 000 files.
+/// The longest call or answer: a file, or a page of names.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
 /// The copy is current while it lacks nothing that was acknowledged this long ago.
 pub const CURRENT_WITHIN_MS: u64 = 10_000;
 
 const PATH: &str = "/copy/";
 const PREFIX: &str = "copy";
+
+/// The most names in one answer.
+pub fn max_listed() -> usize {
+    lowered_for_tests(100_000)
+}
+
+/// The most names that a disk removes within the time of a call.
+pub fn max_removed() -> usize {
+    lowered_for_tests(5000)
+}
+
+/// The most bytes of a catalogue in one file, before it is sealed.
+pub fn max_catalogue_bytes() -> usize {
+    lowered_for_tests(MAX_FILE_BYTES - 4096)
+}
+
+/// So that a small cluster passes the limit.
+fn lowered_for_tests(limit: usize) -> usize {
+    let divisor = cfg!(debug_assertions).then(|| std::env::var("STRONGROOM_TEST_LIMITS_DIVISOR"));
+    limit.div_ceil(divisor.and_then(|it| it.ok()?.parse().ok()).unwrap_or(1))
+}
 
 /// The path of the calls to a disk.
 pub fn path(disk: DiskId) -> String {
@@ -162,8 +183,10 @@ impl From<CopyFileName> for String {
 /// What a metadata server asks of one disk. Each call is safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CopyCall {
-    /// Answered with [`CopyAnswer::Files`].
+    /// Answered with [`CopyAnswer::Files`], or with [`CopyAnswer::FirstFiles`] if they are too many.
     List,
+    /// The same for the files after this one.
+    ListAfter(CopyFileName),
     /// Answered once the file is durable.
     Write(CopyFileName, Bytes),
     /// Answered with [`CopyAnswer::Content`]. A damaged file is removed.
@@ -180,6 +203,8 @@ pub enum CopyCall {
 pub enum CopyAnswer {
     Done,
     Files(Vec<CopyFileName>),
+    /// In order. An earlier leader cannot decode it, and so never takes it for all files.
+    FirstFiles(Vec<CopyFileName>),
     Content(Bytes),
 }
 

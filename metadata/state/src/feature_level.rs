@@ -232,6 +232,8 @@ pub const TAKEDOWN_LISTS: u32 = messages::takedown::LIST_LEVEL;
 pub const COMPACT_ROWS: u32 = 10;
 /// Small blobs may be cut evenly.
 pub const EVEN_SHARDS: u32 = types::profile::Cut::FEATURE_LEVEL;
+/// The catalogue of the copy on the disks may have several files.
+pub const LONG_CATALOGUES: u32 = 10;
 
 /// The level of the cluster half.
 ///

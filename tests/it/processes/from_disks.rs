@@ -134,6 +134,8 @@ fn hall_name(destroys: bool) -> &'static str {
 fn variables() -> Vec<(&'static str, String)> {
     vec![
         ("STRONGROOM_DRAIN_SECONDS", "0".to_owned()),
+        // A disk lists two files at a time, and the catalogue has several parts.
+        ("STRONGROOM_TEST_LIMITS_DIVISOR", "90000".to_owned()),
         ("STRONGROOM_S3", GATEWAY.to_owned()),
     ]
 }

@@ -10,6 +10,7 @@ use crate::volumes::error::{DiskError, is_transient};
 use bytes::Bytes;
 use messages::disk_copy::{
     CopyAnswer, CopyCall, CopyEpoch, CopyError, CopyFileKind, CopyFileName, MAX_FILE_BYTES,
+    max_listed,
 };
 use messages::shard_store::{DiskState, ReadError};
 use std::io;
@@ -32,7 +33,8 @@ impl DiskHandle {
             return Err(CopyError::Unavailable("it has failed or hangs".to_owned()));
         }
         match call {
-            CopyCall::List => return disk.copy_files().await.map(CopyAnswer::Files),
+            CopyCall::List => return disk.list_copy(None).await,
+            CopyCall::ListAfter(name) => return disk.list_copy(Some(name)).await,
             CopyCall::Read(name) => return disk.read_copy(name).await.map(CopyAnswer::Content),
             CopyCall::Verify(name) => drop(disk.read_copy(name).await?),
             CopyCall::VerifyShard(key) => match self.open_disk.verify(key, throttle).await {
@@ -67,6 +69,17 @@ impl DiskHandle {
 }
 
 impl OpenDisk {
+    async fn list_copy(&self, after: Option<CopyFileName>) -> Result<CopyAnswer, CopyError> {
+        let mut names = self.copy_files().await?;
+        names.retain(|name| Some(*name) > after);
+        if names.len() <= max_listed() {
+            return Ok(CopyAnswer::Files(names));
+        }
+        names.sort_unstable();
+        names.truncate(max_listed());
+        Ok(CopyAnswer::FirstFiles(names))
+    }
+
     async fn copy_files(&self) -> Result<Vec<CopyFileName>, CopyError> {
         let entries = self.disk.list().await.map_err(unavailable)?;
         let names = entries.iter().filter_map(|entry| entry.name.parse().ok());

@@ -80,13 +80,29 @@ impl CopyDisks {
     }
 
     pub(crate) async fn list(&self, fleet: &DiskMap) -> Listing {
-        let disks: Vec<DiskId> = fleet.disks.keys().copied().collect();
-        let answers = self.call_each(fleet, &disks, &CopyCall::List).await;
-        let listed = answers.into_iter().filter_map(|answer| match answer {
-            (disk, Ok(CopyAnswer::Files(files))) => Some((disk, files)),
-            _ => None,
-        });
-        listed.collect()
+        let list = async |disk: DiskId| Some((disk, self.files_on(fleet, disk).await?));
+        let calls: Vec<_> = fleet.disks.keys().copied().map(list).collect();
+        let listed: Vec<_> = stream::iter(calls)
+            .buffer_unordered(AT_ONCE)
+            .collect()
+            .await;
+        listed.into_iter().flatten().collect()
+    }
+
+    /// `None` unless the disk has named all of them.
+    async fn files_on(&self, fleet: &DiskMap, disk: DiskId) -> Option<Vec<CopyFileName>> {
+        let mut files = Vec::new();
+        loop {
+            let call = files
+                .last()
+                .copied()
+                .map_or(CopyCall::List, CopyCall::ListAfter);
+            match self.call(fleet, disk, &call).await.ok()? {
+                CopyAnswer::FirstFiles(page) if page.last() > files.last() => files.extend(page),
+                CopyAnswer::Files(rest) => return Some([files, rest].concat()),
+                _ => return None,
+            }
+        }
     }
 
     /// The content of a file, from the first of these disks that has it.

@@ -134,6 +134,15 @@ pub(super) struct Catalogue {
     pub(super) oldest_ring: u32,
     /// The files of rows, and then the manifest.
     pub(super) files: Vec<CataloguedFile>,
+    /// The files from which it was joined.
+    #[serde(skip)]
+    pub(super) parts: Vec<CopyFileName>,
+}
+
+/// Stands in the place of a catalogue that is too long for one file. These files have its encoding, in order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct CatalogueParts {
+    pub(super) parts: Vec<CopyFileName>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -143,8 +152,30 @@ pub(super) struct CataloguedFile {
 }
 
 impl Catalogue {
+    /// The further files of the catalogue whose own file has this content.
+    pub(super) fn parts_of(content: &[u8]) -> Vec<CopyFileName> {
+        codec::decode(content).map_or_else(|_| Vec::new(), |it: CatalogueParts| it.parts)
+    }
+
+    /// From the content of its own file, and those of its [parts](Self::parts_of).
+    pub(super) fn join(content: &[u8], contents: &[Vec<u8>]) -> Option<Self> {
+        let catalogue = match contents {
+            [] => codec::decode(content),
+            _ => codec::decode(&contents.concat()),
+        };
+        Some(Self {
+            parts: Self::parts_of(content),
+            ..catalogue.ok()?
+        })
+    }
+
+    /// All files that a restore needs of the snapshot, besides the one that the tip names.
     pub(super) fn blocks(&self) -> impl Iterator<Item = CopyFileName> + '_ {
-        self.files.iter().flat_map(|file| &file.blocks).copied()
+        self.files
+            .iter()
+            .flat_map(|file| &file.blocks)
+            .chain(&self.parts)
+            .copied()
     }
 }
 
@@ -214,7 +245,12 @@ mod tests {
                 last,
                 oldest_ring: 1,
                 files,
+                parts: Vec::new(),
             },
+        );
+        check(
+            "disk-copy-catalogue-parts",
+            &CatalogueParts { parts: vec![name] },
         );
     }
 }

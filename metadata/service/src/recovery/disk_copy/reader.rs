@@ -259,8 +259,13 @@ impl<'a> CopySearch<'a> {
         };
         whole(&mut tip.pieces.iter().map(|it| it.name).chain([tip.catalogue]))?;
         let catalogue = self.open(&tip.catalogue, &keys.rings, BlockPurpose::Catalogue)?;
-        let catalogue: Catalogue =
-            codec::decode(&catalogue).or(Err(CopyReadError::Damaged(tip.catalogue)))?;
+        let parts = Catalogue::parts_of(&catalogue);
+        whole(&mut parts.iter().copied())?;
+        let parts = parts
+            .iter()
+            .map(|it| self.open(it, &keys.rings, BlockPurpose::Catalogue));
+        let catalogue = Catalogue::join(&catalogue, &parts.collect::<Result<Vec<_>, _>>()?);
+        let catalogue = catalogue.ok_or(CopyReadError::Damaged(tip.catalogue))?;
         whole(&mut catalogue.blocks())?;
         let doubts = [
             (2 * missing.len() >= terms.disks.len())

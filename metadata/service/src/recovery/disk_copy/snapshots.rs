@@ -1,11 +1,12 @@
 //! Sends snapshots to the disks, and takes over the copy of an earlier leader.
 
 use super::disks::holders;
-use super::format::{Catalogue, CataloguedFile, Tip};
+use super::format::{Catalogue, CatalogueParts, CataloguedFile, Tip};
 use super::keeper::{CopiedSnapshot, CopyContent, Facts, Keeper};
 use super::pieces::is_snapshot_due;
-use messages::disk_copy::{CopyFileKind, CopyFileName};
+use messages::disk_copy::{CopyFileKind, CopyFileName, max_catalogue_bytes};
 use metadata_raft::{BlockPurpose, SNAPSHOT_FILE, SnapshotExport};
+use metadata_state::feature_level;
 use metadata_state::store::describe;
 use seal::RingKey;
 use std::collections::BTreeMap;
@@ -49,9 +50,12 @@ impl Keeper {
         let tip = self.sealer.open(ring, BlockPurpose::Tip, &file)?;
         let tip: Tip = codec::decode(&tip).ok()?;
         let rings = self.config.secrets.rings();
-        let catalogue = read(tip.catalogue).await?;
-        let catalogue = (self.sealer).open(&rings, BlockPurpose::Catalogue, &catalogue)?;
-        let catalogue: Catalogue = codec::decode(&catalogue).ok()?;
+        let open = |file: &[u8]| self.sealer.open(&rings, BlockPurpose::Catalogue, file);
+        let (catalogue, mut parts) = (open(&read(tip.catalogue).await?)?, Vec::new());
+        for part in Catalogue::parts_of(&catalogue) {
+            parts.push(open(&read(part).await?)?);
+        }
+        let catalogue = Catalogue::join(&catalogue, &parts)?;
         let mut named = catalogue
             .blocks()
             .chain(tip.pieces.iter().map(|it| it.name));
@@ -143,12 +147,30 @@ impl Keeper {
             }
             files.push(CataloguedFile { name, blocks });
         }
-        let catalogue = Catalogue {
+        let mut catalogue = Catalogue {
             last: export.last().ok_or("the snapshot is empty")?,
             oldest_ring: before.oldest_ring,
             files,
+            parts: Vec::new(),
         };
-        let plain = codec::encode(&catalogue);
+        let mut plain = codec::encode(&catalogue);
+        if plain.len() > max_catalogue_bytes() {
+            let level = self
+                .recovery
+                .core
+                .require_level(feature_level::LONG_CATALOGUES)
+                .await;
+            level.map_err(|error| format!("the snapshot is too large: {error}"))?;
+            for part in plain.chunks(max_catalogue_bytes()) {
+                catalogue.parts.push(
+                    self.send_block(ring, BlockPurpose::Catalogue, part.to_vec())
+                        .await?,
+                );
+            }
+            plain = codec::encode(&CatalogueParts {
+                parts: catalogue.parts.clone(),
+            });
+        }
         let name = self
             .send_block(ring, BlockPurpose::Catalogue, plain)
             .await?;

@@ -7,7 +7,7 @@ use super::keeper::{CopyContent, Keeper, WrittenAnchor};
 use super::placement::DiskMap;
 use super::snapshots::SentFiles;
 use futures::{StreamExt, stream};
-use messages::disk_copy::{CURRENT_WITHIN_MS, CopyCall, CopyError, CopyFileName};
+use messages::disk_copy::{CURRENT_WITHIN_MS, CopyCall, CopyError, CopyFileName, max_removed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -233,9 +233,11 @@ impl Keeper {
             let others = files.iter().filter(|name| !stays(disk, name));
             let others: Vec<CopyFileName> = others.copied().collect();
             removals.push(async move {
-                let is_clear = others.is_empty();
-                let call = CopyCall::Remove(self.epoch, others);
-                (is_clear || self.disks.call(fleet, disk, &call).await.is_ok()).then_some(disk)
+                for some in others.chunks(max_removed()) {
+                    let call = CopyCall::Remove(self.epoch, some.to_vec());
+                    self.disks.call(fleet, disk, &call).await.ok()?;
+                }
+                Some(disk)
             });
         }
         let cleared = stream::iter(removals).buffer_unordered(AT_ONCE);

@@ -119,6 +119,7 @@ impl Site {
             last,
             oldest_ring: 1,
             files: Vec::new(),
+            parts: Vec::new(),
         };
         let file = sealer.seal(ring, BlockPurpose::Catalogue, &codec::encode(&catalogue));
         let tip = Tip {
