@@ -107,6 +107,9 @@ async fn servers_of_two_builds_work_as_one_cluster() {
     support::put(&client, BUCKET, "large", content(5 * MIB))
         .await
         .unwrap();
+    support::put(&client, BUCKET, "small", content(110_000))
+        .await
+        .unwrap();
     let old_backup = back_up(&cluster, "old");
     let has_disk_copy = levels(&cluster).is_some_and(|(level, _)| level >= DISK_COPY_LEVEL);
     let old_key = has_disk_copy.then(|| new_recovery_key(&cluster, "recovery.key"));
@@ -166,7 +169,9 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         upgrade(&mut cluster.gateway, &newer);
         cluster.find_gateway().unwrap();
         let (level, highest) = levels(&cluster).unwrap();
-        let later: [(u64, &[&str]); 2] = [
+        let even = ["recode", "start", BUCKET, "--cut", "even", "--wait"];
+        let later: [(u64, &[&str]); 3] = [
+            (10, &even),
             (2, &["metadata", "audit"]),
             (4, &["metadata", "time", "add", "3d", "--reason", "moved"]),
         ];
@@ -180,6 +185,7 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         );
         cluster.command(&["metadata", "raise"]).unwrap();
         assert_eq!(levels(&cluster), Some((highest, highest)));
+        cluster.command(&even).unwrap();
         wait_until("the rows are compared", SOON, || {
             let audit = cluster.attempt(&["metadata", "audit", "--json"]).unwrap();
             audit.status.success()
@@ -200,6 +206,9 @@ async fn servers_of_two_builds_work_as_one_cluster() {
 
     let client = client_of(&cluster, &cluster.gateway);
     support::check(&client, BUCKET, "large", content(5 * MIB))
+        .await
+        .unwrap();
+    support::check(&client, BUCKET, "small", content(110_000))
         .await
         .unwrap();
     support::put(&client, BUCKET, "new", content(5 * MIB))

@@ -20,10 +20,13 @@ def calm(life: Life) -> list[str]:
 @step(
     "recoding",
     4,
-    lambda life: each([it for it in life.buckets() if it.names], ("2+1", "1+1", "4+2")),
+    lambda life: each(
+        [it for it in life.buckets() if it.names], ("2+1", "1+1", "4+2", "even", "segments")
+    ),
 )
-def recode(life: Life, bucket: Bucket, profile: str) -> None:
-    accepted(life.run(bucket, f"recode start {bucket.name} --profile {profile}"))
+def recode(life: Life, bucket: Bucket, goal: str) -> None:
+    option = "--profile" if "+" in goal else "--cut"
+    accepted(life.run(bucket, f"recode start {bucket.name} {option} {goal}"))
     life.hall(bucket).is_recoding = True
     life.hall(bucket).past.add("objects were recoded")
 

@@ -20,6 +20,7 @@ use storage_node::upkeep::{OrphanHandling, ReconcileReport};
 use strongroom_tests::Dice;
 use tokio::runtime::RngSeed;
 use tokio::task::JoinHandle;
+use types::profile::Cut;
 use types::size::{KIB, MIB};
 use types::{ByteCount, DiskId, ShardKey};
 
@@ -136,9 +137,14 @@ pub(crate) struct Run {
 
 impl Run {
     pub(crate) fn worker(&self, number: u64, window: ByteCount) -> Worker {
+        // As if its cut had just changed, and only some gateways knew.
+        let mut bucket = self.bucket.clone();
+        if number % 2 == 1 {
+            bucket.profile = bucket.profile.with_cut(Cut::Even);
+        }
         Worker {
             client: self.world.client(number, window),
-            bucket: self.bucket.clone(),
+            bucket,
             kind: self.kind,
             contents: Arc::clone(&self.contents),
             clocks: Arc::clone(&self.world.fleet.clocks),

@@ -9,7 +9,7 @@ use metadata::tables::{
 };
 use types::block::SEGMENT_BYTES;
 use types::placement::{Group, Slot};
-use types::profile::Profile;
+use types::profile::{Cut, Profile};
 use types::{ChunkId, DiskId, GroupId, ShardKey};
 
 /// A shard that should exist.
@@ -48,7 +48,14 @@ fn due_of(rows: &Rows, group: &Group, last: ChunkId, run: &GroupRunRow, due: &mu
         .find(|one| (one.group, one.first_chunk) == (group.id, run.first));
     let this = this.expect("a run is its blob's");
     let in_chunk = profile.segments_per_chunk() as u64;
-    let segments = blob.length.get().div_ceil(SEGMENT_BYTES as u64);
+    let segments = match profile.cut() {
+        Cut::Segments => blob.length.get().div_ceil(SEGMENT_BYTES as u64),
+        Cut::Even => blob
+            .length
+            .get()
+            .div_ceil(16 << 10)
+            .min(profile.data_shards() as u64),
+    };
     for chunk in run.first.get()..=last.get() {
         let index = this.first_index + (chunk - run.first.get());
         let segments = segments.saturating_sub(index * in_chunk).min(in_chunk);
