@@ -109,6 +109,16 @@ pub(super) fn rclone_remote(server: &Server) -> [&str; 5] {
     ]
 }
 
+/// Copies a folder into a server's bucket, with its empty folders.
+pub(crate) fn copy_to(rclone: &Path, server: &Server, folder: &Path) -> Result<()> {
+    let mut copy = Command::new(rclone);
+    copy.args(["copy", "--create-empty-src-dirs", "--s3-directory-markers"])
+        .arg(folder)
+        .arg(":s3:bench");
+    server.give_key(copy.args(rclone_remote(server)))?;
+    xtask_tools::run::run_quietly(&mut server.beside(copy))
+}
+
 impl Drop for Mounted {
     fn drop(&mut self) {
         let _gone = Command::new("fusermount3")

@@ -2,14 +2,13 @@
 //!
 //! The workloads keep their formats, sizes of files and readers, but have few files. So this is no MLPerf result.
 
-use super::clients::{Client, rclone_remote};
+use super::clients::{Client, copy_to};
 use crate::delivery::Delivery;
 use crate::programs::{Given, Programs};
-use crate::servers::{Audit, EARLIER, STRONGROOM, Server, minio};
+use crate::servers::{Audit, EARLIER, STRONGROOM, Server, minio, processor_seconds};
 use anyhow::{Context, Result};
 use bench_report::{Figure, Table};
 use clap::ValueEnum;
-use procfs::process::Process;
 use rustix::fs::{Advice, fadvise};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -132,22 +131,26 @@ impl Dlio {
         }
         let peer = minio::start(workspace, &self.folder.join(minio::NAME), None)?;
         peer.prepare(&programs.load)?;
-        self.copy_to(&peer, &data)?;
+        copy_to(&self.rclone, &peer, &data)?;
         stores.push((peer, Client::Rclone, &self.rclone, "bench"));
 
         let mut epochs = vec![Vec::new(); stores.len() + 1];
-        for _ in 0..options.rounds {
+        for round in 0..usize::from(options.rounds) {
             evict(&self.folder)?;
-            for ((server, client, program, bucket), epochs) in stores.iter().zip(&mut epochs) {
+            // In a virtual machine, the first to fill the page cache pays for its memory. So the disk comes first.
+            epochs[stores.len()].push([self.epoch(workload, &data)?, 0.0, 0.0]);
+            for turn in (round..).take(stores.len()).map(|it| it % stores.len()) {
+                let ((server, client, program, bucket), epochs) =
+                    (&stores[turn], &mut epochs[turn]);
+                evict(&self.folder)?;
                 let mounted = client.mount(program, (server, bucket), &self.folder, &[])?;
-                let before = processor_seconds(&server.processes())?;
+                let before = server.processor_seconds()?;
                 epochs.push([
                     self.epoch(workload, &mounted.folder)?,
-                    processor_seconds(&server.processes())? - before,
-                    processor_seconds(&[mounted.process.id()])?,
+                    server.processor_seconds()? - before,
+                    processor_seconds(mounted.process.id())?,
                 ]);
             }
-            epochs[stores.len()].push([self.epoch(workload, &data)?, 0.0, 0.0]);
         }
 
         let title = format!("{}, {gigabytes:.1} GB", workload.shape().0);
@@ -163,15 +166,6 @@ impl Dlio {
             table.print_row(name, cells(own, &epochs[stores.len() - 1], gigabytes));
         }
         Ok(())
-    }
-
-    fn copy_to(&self, peer: &Server, data: &Path) -> Result<()> {
-        let mut copy = Command::new(&self.rclone);
-        copy.args(["copy", "--create-empty-src-dirs", "--s3-directory-markers"])
-            .arg(data)
-            .arg(":s3:bench");
-        peer.give_key(copy.args(rclone_remote(peer)))?;
-        run::run_quietly(&mut peer.beside(copy))
     }
 
     /// Its length by DLIO's own clock, which leaves out the start of Python.
@@ -234,12 +228,4 @@ fn evict(folder: &Path) -> Result<u64> {
         bytes += file.metadata()?.len();
     }
     Ok(bytes)
-}
-
-fn processor_seconds(processes: &[u32]) -> Result<f64> {
-    let seconds = |process: &u32| {
-        let stat = Process::new(process.cast_signed())?.stat()?;
-        Ok((stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64)
-    };
-    processes.iter().map(seconds).sum()
 }

@@ -3,7 +3,7 @@
 //! Each measurement has a new mount, so names and pages are cold. All peers run in the first round, and the fastest
 //! runs in the later ones.
 
-mod clients;
+pub(crate) mod clients;
 pub(crate) mod dlio;
 mod readers;
 

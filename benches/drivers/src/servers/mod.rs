@@ -265,12 +265,9 @@ impl Server {
         ]))
     }
 
-    /// Of all servers of a cluster of processes, since their start.
+    /// Of all its processes, since their start.
     pub(crate) fn processor_seconds(&self) -> Result<f64> {
-        match &self.behind {
-            Behind::Processes(cluster) => cluster.processor_seconds(),
-            _ => bail!("{} is no cluster of processes", self.name),
-        }
+        self.processes().into_iter().map(processor_seconds).sum()
     }
 
     /// The server's processes, if this process has started them.
@@ -375,6 +372,11 @@ impl Server {
         self.https = Some(format!("https://{https}"));
         Ok(())
     }
+}
+
+pub(crate) fn processor_seconds(process: u32) -> Result<f64> {
+    let stat = procfs::process::Process::new(process.cast_signed())?.stat()?;
+    Ok((stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64)
 }
 
 /// The same command in the network namespace of a child.
