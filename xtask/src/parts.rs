@@ -315,6 +315,7 @@ mod tests {
         ("bench disk", MEASURES),
         ("bench metadata", MEASURES),
         ("bench objects", MEASURES),
+        ("bench space", MEASURES),
         ("bench import", MEASURES),
         ("bench mount", MEASURES),
         ("bench dlio", MEASURES),

@@ -33,6 +33,7 @@ mod repair;
 mod s3;
 mod sample;
 mod servers;
+mod space;
 mod takedown;
 mod training;
 mod transfer;
@@ -67,6 +68,8 @@ pub enum Bench {
     },
     /// Store, find and list millions of small objects through S3, beside SeaweedFS and MinIO
     Objects(objects::Options),
+    /// Measure the space and throughput of small objects under both cuts, beside MinIO; needs root
+    Space(space::Options),
     /// Import small and large files beside s5cmd, and measure the memory for a million names
     Import(import::Options),
     /// Read small files, a large file and a million names through a mount, beside rclone and s3fs; needs root
@@ -130,6 +133,7 @@ pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
         }
         Bench::Metadata { options } => program("metadata", &options),
         Bench::Objects(options) => objects::run(&Workspace::read()?, &options),
+        Bench::Space(options) => space::run(&Workspace::read()?, &options),
         Bench::Transfer(options) => transfer::run(&Workspace::read()?, &options),
         Bench::Takedown(options) => takedown::run(&Workspace::read()?, &options),
         Bench::Import(options) => import::run(&Workspace::read()?, &options),

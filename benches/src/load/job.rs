@@ -41,6 +41,13 @@ pub(crate) enum Work {
         objects: u64,
         requests: u64,
     },
+    /// The same in batches of `each`.
+    Batch {
+        length: u64,
+        objects: u64,
+        each: u64,
+        requests: u64,
+    },
     /// A GET of each object, each on a new connection. The total time includes connecting.
     Connect { length: u64, objects: u64 },
     /// One object by ranges, as clients download in parallel.

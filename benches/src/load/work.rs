@@ -49,6 +49,15 @@ pub(crate) fn run(job: &Job) -> Result<Sample> {
         } => bench.measure(requests, |connection, index| {
             client.get(connection, pick(length, from, objects, index), 0..length)
         }),
+        Work::Batch {
+            length,
+            objects,
+            each,
+            requests,
+        } => bench.measure(requests, |connection, index| {
+            let wanted = (0..each).map(|it| pick(length, 0, objects, index * each + it));
+            client.batch(connection, &Vec::from_iter(wanted))
+        }),
         Work::Connect { length, objects } => bench.measure(objects, |connection, index| {
             *connection = client.connect()?;
             client.get(connection, pick(length, 0, objects, index), 0..length)

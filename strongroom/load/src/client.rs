@@ -102,6 +102,31 @@ impl Client {
         Ok(took)
     }
 
+    /// Reads objects at the top of a bucket in one batch. Only the length of the answer is checked.
+    pub fn batch(&self, connection: &mut Connection, objects: &[Object]) -> Result<Took> {
+        let lines = String::from_iter(
+            objects
+                .iter()
+                .map(|it| format!("{{\"key\":\"{}\"}}\n", it.key())),
+        );
+        let (begun, length) = (Instant::now(), lines.len().to_string());
+        self.send(
+            connection,
+            "POST",
+            (&self.place, &[("batch", "")]),
+            &[("content-length", &length)],
+        )?;
+        connection.send(lines.as_bytes())?;
+        let (head, bytes) = (connection.head()?, objects.iter().map(|it| it.length).sum());
+        ensure!(
+            connection.skip(&head)? > bytes,
+            "{}: the batch is too short",
+            head.status
+        );
+        self.renew(connection, head.closes)?;
+        Ok(Took::since(begun, bytes, None))
+    }
+
     /// Prepares the upload of a range of an object.
     pub fn upload(&self, object: Object, range: Range<u64>, framing: Framing) -> Upload {
         Upload::new(self.path(object), object, range, framing)

@@ -177,21 +177,38 @@ impl Connection {
     /// Reads a short body.
     pub(crate) fn document(&mut self, head: &Head) -> Result<String> {
         let mut text = Vec::new();
+        self.body(head, |it, length| it.collect(length, &mut text))?;
+        Ok(String::from_utf8_lossy(&text).into_owned())
+    }
+
+    /// Reads a body, and returns only its length.
+    pub(crate) fn skip(&mut self, head: &Head) -> Result<u64> {
+        let mut bytes = 0;
+        self.body(head, |it, length| {
+            it.pass(length, |piece| bytes += piece.len() as u64)
+        })?;
+        Ok(bytes)
+    }
+
+    /// `read` gets the length of each part of the body, and must take that part.
+    fn body(
+        &mut self,
+        head: &Head,
+        mut read: impl FnMut(&mut Self, u64) -> Result<()>,
+    ) -> Result<()> {
         if head.chunked {
             loop {
                 let line = self.line()?;
                 let size = line.split(';').next().unwrap_or_default();
                 let size = u64::from_str_radix(size.trim(), 16).context("a chunk's size")?;
-                self.collect(size, &mut text)?;
+                read(self, size)?;
                 self.line()?;
                 if size == 0 {
-                    break;
+                    return Ok(());
                 }
             }
-        } else {
-            self.collect(head.length.unwrap_or(0), &mut text)?;
         }
-        Ok(String::from_utf8_lossy(&text).into_owned())
+        read(self, head.length.unwrap_or(0))
     }
 
     /// Reads an answer of which only the status matters.
@@ -202,17 +219,21 @@ impl Connection {
         Ok(head)
     }
 
-    fn collect(&mut self, mut length: u64, into: &mut Vec<u8>) -> Result<()> {
+    fn collect(&mut self, length: u64, into: &mut Vec<u8>) -> Result<()> {
         ensure!(
             length.saturating_add(into.len() as u64) <= MAX_DOCUMENT_BYTES,
             "the answer is too long"
         );
+        self.pass(length, |piece| into.extend_from_slice(piece))
+    }
+
+    fn pass(&mut self, mut length: u64, mut each: impl FnMut(&[u8])) -> Result<()> {
         while length > 0 {
             if self.filled.is_empty() {
                 self.more()?;
             }
             let ready = (self.filled.len() as u64).min(length);
-            into.extend_from_slice(self.take(ready));
+            each(self.take(ready));
             length -= ready;
         }
         Ok(())

@@ -270,6 +270,14 @@ impl Server {
         self.processes().into_iter().map(processor_seconds).sum()
     }
 
+    /// `None` unless it is Strongroom as processes.
+    pub(crate) fn cluster(&self) -> Option<&Joined> {
+        match &self.behind {
+            Behind::Processes(cluster) => Some(cluster),
+            _ => None,
+        }
+    }
+
     /// The server's processes, if this process has started them.
     pub(crate) fn processes(&self) -> Vec<u32> {
         match &self.behind {
