@@ -10,9 +10,10 @@ use super::{
 };
 use crate::state_machine::{ApplyLock, snapshot_loader};
 use crate::storage::blocking::BlockingMode;
+use crate::storage::disk_space::DiskSpace;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::{self, LogConfig, VerifiedSnapshot};
-use crate::storage::snapshot::{PART_BYTES, SnapshotError, SnapshotStore, encode_rows};
+use crate::storage::snapshot::{LayerEnd, LayerWriter, Manifest, SnapshotError, SnapshotStore};
 use crate::type_config::{AppliedMark, LogId, LogPosition, Membership, StoredMembership, Vote};
 use disk::DiskIo;
 use futures::future::LocalBoxFuture;
@@ -122,7 +123,8 @@ impl<'a> Restore<'a> {
         let sealing = FrameSealer::new(self.provider, self.storage);
         let log = Arc::clone(&self.log);
         let snapshots = SnapshotStore::open(log, sealing.clone(), Arc::clone(&verified)).await?;
-        write(&store, &label, &snapshots).await?;
+        let room = DiskSpace::new(Arc::clone(&self.log), ByteCount::ZERO);
+        write(&store, &label, &snapshots, &room).await?;
         begin_log(self.log, sealing, verified, &label, made.node).await?;
         store.close_clean()?;
         Ok(made)
@@ -227,27 +229,32 @@ fn ring_after_restore(row: RingRow, held: u32, unknown: u32) -> RingRow {
     }
 }
 
-/// Writes the rows as the new server's snapshot.
+/// Writes the rows as the new server's snapshot. A single file would be too long to be sent to the next server.
 async fn write(
     store: &Store,
     label: &AppliedMark,
     snapshots: &SnapshotStore,
+    room: &DiskSpace,
 ) -> Result<(), BackupError> {
-    let mut writer = snapshots.begin(label).await?;
-    let (mut piece, mut bytes) = (Vec::new(), 0);
+    let end = LayerEnd {
+        entry: label.applied.map_or(0, |at| at.index),
+        oldest_ring: RING_KEY.get(store, &())?.unwrap_or_default().oldest,
+        differences_up_to: 0,
+    };
+    let mut writer = LayerWriter::new(snapshots, room, end);
     for row in store.rows() {
-        let row = row?;
-        bytes += row.0.len() + row.1.len();
-        piece.push(row);
-        if bytes >= PART_BYTES {
-            writer.add(&encode_rows(&piece)).await?;
-            piece.clear();
-            bytes = 0;
-        }
+        let (key, value) = row?;
+        writer.add((key.into(), Some(value.into()))).await?;
     }
-    writer.add(&encode_rows(&piece)).await?;
-    let file = snapshots.finish(writer).await?;
-    snapshots.publish(&file).await?;
+    let base = writer.finish().await?;
+    let manifest = Manifest {
+        digest: store.running_digest(),
+        layers: vec![base.layer.clone()],
+        merging: None,
+    };
+    snapshots
+        .revise(|_| Some((label.clone(), manifest)))
+        .await?;
     Ok(())
 }
 
