@@ -36,6 +36,7 @@ const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The file that is written, and where its next frame goes.
 struct OpenTrailFile {
+    number: u32,
     file: FrameFile,
     at: u64,
     frame: u64,
@@ -161,7 +162,7 @@ impl TrailWriter {
         let (plain, after) = TrailFrame::encode(head, records);
         let mut open = match self.file.take() {
             Some(open) => open,
-            None => self.next_file(allowance).await?,
+            None => self.next_file(None, allowance).await?,
         };
         let mut buffer = open.file.encode(open.frame, &plain);
         let end = open.at + buffer.len() as u64;
@@ -174,7 +175,8 @@ impl TrailWriter {
         }
         if open.frame > 0 && end > open.size {
             self.trim(&open.file, open.at).await;
-            open = self.next_file(allowance).await?;
+            // A long trail has too many files to list them while requests wait.
+            open = self.next_file(Some(open.number), allowance).await?;
             buffer = open.file.encode(open.frame, &plain);
         }
         let length = buffer.len() as u64;
@@ -202,7 +204,11 @@ impl TrailWriter {
         (self.file_size.get() / RESERVE_PART).next_multiple_of(BLOCK as u64)
     }
 
-    async fn next_file(&mut self, allowance: Allowance) -> io::Result<OpenTrailFile> {
+    async fn next_file(
+        &mut self,
+        last: Option<u32>,
+        allowance: Allowance,
+    ) -> io::Result<OpenTrailFile> {
         let disk = Arc::clone(&self.disk);
         let disk = disk.as_ref();
         let size = match allowance {
@@ -210,8 +216,11 @@ impl TrailWriter {
             Allowance::Free if self.has_room().await? => self.file_size.get(),
             Allowance::Free => return Err(no_room()),
         };
-        let last = file_numbers(disk).await?.last().copied();
-        let number = last.map_or(1, |last| last + 1);
+        let last = match last {
+            Some(last) => last,
+            None => file_numbers(disk).await?.pop().unwrap_or(0),
+        };
+        let number = last + 1;
         let name = file_name(number);
         let kind = FrameFileKind::Trail;
         let sealing = self.sealing.of(kind);
@@ -230,6 +239,7 @@ impl TrailWriter {
         self.shared.lock().open_file = Some(number);
         self.orders.send_modify(|order| order.open = number);
         Ok(OpenTrailFile {
+            number,
             file,
             at: BLOCK as u64,
             frame: 0,
