@@ -8,6 +8,8 @@ pub(super) const TIP_BYTES: usize = 4 << 20;
 const FAN_IN: u64 = 16;
 /// A snapshot may cost this many times the bytes of the log that it replaces.
 const SNAPSHOT_COST: u64 = 4;
+/// A snapshot that replaces so many pieces may cost anything. Each tip names all pieces, and has room for about 60 000.
+const MANY_PIECES: usize = 8192;
 
 /// How many pieces stay. The next tip repeats the entries of the others.
 pub(super) fn kept_pieces(pieces: &[Piece]) -> usize {
@@ -28,8 +30,8 @@ pub(super) fn kept_pieces(pieces: &[Piece]) -> usize {
 /// on the disks, so it only adds its log for a long time.
 pub(super) fn is_snapshot_due(pieces: &[Piece], snapshot_entry: u64, lacking: u64) -> bool {
     let replaced = pieces.iter().filter(|piece| piece.last <= snapshot_entry);
-    let replaced: u64 = replaced.map(|piece| piece.bytes).sum();
-    replaced > 0 && lacking <= replaced.saturating_mul(SNAPSHOT_COST)
+    let bytes: u64 = replaced.clone().map(|piece| piece.bytes).sum();
+    bytes > 0 && lacking <= bytes.saturating_mul(SNAPSHOT_COST) || replaced.count() >= MANY_PIECES
 }
 
 #[cfg(test)]
@@ -83,5 +85,10 @@ mod tests {
                 "{entry} {lacking}"
             );
         }
+        assert!(is_snapshot_due(
+            &pieces.repeat(MANY_PIECES / 2),
+            20,
+            u64::MAX
+        ));
     }
 }
