@@ -1,7 +1,7 @@
 //! `strongroom metadata`: runs a metadata server, or asks those of the cluster.
 
 use super::{downtime, rehearse, restore, restore_steps};
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use cli::client::cluster::Cluster;
 use cli::client::server_names::{Among, ServerArg, named, server_cell};
 use cli::output::display::table;
@@ -22,7 +22,7 @@ use types::NodeId;
 
 /// Between two looks at a learner.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A learner that makes no progress for so long is not running.
+/// A learner that makes no progress for so long is not running, or gets a snapshot.
 const NO_PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longer than an election and a detour take.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
@@ -387,7 +387,7 @@ fn trouble_text(member: &MetadataMember) -> String {
     trouble.join(", ")
 }
 
-/// Waits until the server votes, or answers reads. Gives up if it makes no progress.
+/// Waits until the server votes, or answers reads. Gives up if it makes no progress, and does not answer.
 fn add(node: NodeId, as_reader: bool, cluster: &Cluster) -> Result<()> {
     let what = cluster.ask(async |servers: &RemoteMetadata| {
         let mut least = u64::MAX;
@@ -409,10 +409,13 @@ fn add(node: NodeId, as_reader: bool, cluster: &Cluster) -> Result<()> {
                 }
                 AddMemberProgress::Learning { behind } => {
                     if last_progress.elapsed() > NO_PROGRESS_TIMEOUT {
-                        bail!(
+                        ensure!(
+                            answers(servers, node).await?,
                             "{node} is a learner, {behind} entries behind, and does not catch up. Check that it runs, \
                              then run the command again"
                         );
+                        eprintln!("{node} answers, and is still {behind} entries behind. A large snapshot takes hours");
+                        last_progress = Instant::now();
                     }
                 }
                 _ => bail!("{node} is in a state that this version does not know"),
@@ -421,6 +424,15 @@ fn add(node: NodeId, as_reader: bool, cluster: &Cluster) -> Result<()> {
         }
     })?;
     report_change(cluster, node, what)
+}
+
+/// Whether a learner answers the leader, and has no known trouble.
+async fn answers(servers: &RemoteMetadata, node: NodeId) -> Result<bool> {
+    let is_recent = |ms| Duration::from_millis(ms) < NO_PROGRESS_TIMEOUT;
+    let members = servers.members().await?;
+    Ok(members.iter().any(|it| {
+        it.node == node && it.silent_ms.is_some_and(is_recent) && trouble_text(it).is_empty()
+    }))
 }
 
 #[cfg(test)]
