@@ -39,6 +39,11 @@ pub struct AdminApi {
 #[error("{0} does not know this request: it has another role, or runs an earlier build")]
 pub struct UnknownRoute(HostAddress);
 
+/// No whole answer has come, so nothing is known of what was asked.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} does not answer: {1}")]
+pub struct NoAnswer(String, String);
+
 impl AdminApi {
     pub(super) fn new(
         address: HostAddress,
@@ -103,7 +108,7 @@ impl AdminApi {
                 true => anyhow!(
                     "{name}{address} refuses your certificate: it is revoked, or it is an auditor's"
                 ),
-                false => anyhow!("{name}{address} does not answer: {cause}"),
+                false => NoAnswer(format!("{name}{address}"), cause).into(),
             }
         })?;
         if status.is_success() {

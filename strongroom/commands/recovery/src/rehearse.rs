@@ -9,6 +9,7 @@ use crate::backup::source::{BackupSource, OpenedBackup};
 use anyhow::{Context, Result, ensure};
 use ca::Identity;
 use cli::attention_if;
+use cli::client::admin_api::NoAnswer;
 use cli::client::cluster::Cluster;
 use cli::output::display;
 use cli::output::json_text::write_json;
@@ -220,6 +221,9 @@ fn check_shards(store: &Store, of: ClusterId, cluster: &Cluster) -> Result<Shard
         for disk in disks {
             match server.get(&format!("/disks/{}/shards", disk.get())) {
                 Ok(inventory) => inventories.push(inventory),
+                Err(error) if error.is::<NoAnswer>() => {
+                    return Err(error.context(format!("listing {disk}")));
+                }
                 Err(_) => missing.push(disk),
             }
         }
