@@ -303,7 +303,10 @@ impl RecodeGoal {
         Self {
             coding: later.coding.or(self.coding),
             class: later.class.or(self.class),
-            arrival: later.arrival,
+            arrival: match later.cut.map(Self::cut) == Some(later) {
+                true => self.arrival,
+                false => later.arrival,
+            },
             cut: later.cut.or(self.cut),
         }
     }

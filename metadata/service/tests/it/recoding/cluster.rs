@@ -50,6 +50,13 @@ impl Site {
     }
 }
 
+#[test]
+fn another_cut_leaves_the_coding_of_a_move() {
+    let there = narrow().on(DiskClass::Spinning);
+    let goal = RecodeGoal::move_to(there).then(RecodeGoal::cut(Cut::Even));
+    assert_eq!(goal.applied_to(profile()), there);
+}
+
 /// Only small blobs are written again for another cut. Another coding keeps the cut.
 #[tokio::test(start_paused = true)]
 async fn the_cut_changes_there_and_back() {
