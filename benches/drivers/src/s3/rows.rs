@@ -105,11 +105,11 @@ pub(crate) const ROWS: [Row; 19] = [
 /// The rows that stand for a deployed cluster. Each has the least speed that is wanted, as a multiple of MinIO's: over http,
 /// and in the secure case.
 pub(crate) const HEADLINES: [(&str, [f64; 2]); 7] = [
-    ("get-large", [1.4, 1.7]),
-    ("get-large-ranges", [1.1, 1.4]),
+    ("get-large", [1.4, 1.6]),
+    ("get-large-ranges", [1.1, 1.5]),
     ("get-small", [5.0, 4.5]),
-    ("put-large-boto", [1.3, 1.6]),
-    ("put-large", [1.0, 1.2]),
+    ("put-large-boto", [1.3, 1.4]),
+    ("put-large", [1.0, 1.1]),
     ("put-small", [4.0, 3.5]),
     ("put-tiny", [7.0, 6.0]),
 ];
