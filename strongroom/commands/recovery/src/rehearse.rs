@@ -99,6 +99,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         damaged == 0,
         "{damaged} rows of the backup do not open; try an earlier backup"
     );
+    let is_unanswered = shards.as_ref().is_err_and(anyhow::Error::is::<NoAnswer>);
+    attention_if(is_unanswered, "a disk has not listed its shards")?;
     let is_lacking = shards.is_ok_and(|shards| !shards.is_clean());
     attention_if(is_lacking, "some objects could not be read after a restore")
 }
