@@ -1,6 +1,6 @@
 //! The compact encoding: a frequent name is stored as its number.
 //!
-//! Names are almost half of the rows of a small object. Leaving them out would save a little more, but then the order of
+//! Names are about a quarter of the rows of a small object. Leaving them out would save a little more, but then the order of
 //! a struct's fields would be part of the format.
 
 use super::decoder::Decoder;
