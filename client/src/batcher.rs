@@ -5,8 +5,7 @@
 //!    `--- joins the lane's batch, which is sent when it gets a turn, when it is full, or after 3 to 24 ms
 //! ```
 //!
-//! The longest wait grows with the requests of the lane: on busy processors, few would join a batch within 3 ms. A lane is
-//! *crowded* while it has more requests than one exchange takes. Then none goes by itself, and a batch needs half of the turns.
+//! The longest wait grows with the requests of the lane: on busy processors, few would join a batch within 3 ms.
 //!
 //! So the busier a gateway is, the more requests share, and a lone request loses no time. A lane has the requests of one
 //! user, so no request waits here for another user's. The first request of a batch starts a task, which ends when nobody
@@ -97,17 +96,9 @@ impl<D: Eq + Hash, R: Clone + Send + 'static, A: Send + 'static> Lanes<D, R, A> 
     {
         let lane = self.lane(destination);
         let requests = Arc::strong_count(&lane);
-        let is_crowded = requests > self.most;
-        let turn = (!is_crowded)
-            .then(|| lane.turns.try_acquire().ok())
-            .flatten();
+        let turn = lane.turns.try_acquire().ok();
         if turn.is_none() {
-            let needed = if is_crowded {
-                self.turns.div_ceil(2)
-            } else {
-                1
-            };
-            let turns = Arc::clone(&lane.turns).acquire_many_owned(needed);
+            let turns = Arc::clone(&lane.turns).acquire_owned();
             let departure = async move { timeout(longest_wait(requests), turns).await };
             let answered = lane.batcher.send(request.clone(), departure, together);
             if let Some(answer) = answered.await {
@@ -295,11 +286,9 @@ mod tests {
 
     /// Exchanges grow with the requests that are under way. With few, each request still goes by itself.
     #[tokio::test(start_paused = true)]
-    async fn a_crowded_lane_has_few_exchanges() {
+    async fn a_busy_lane_has_few_exchanges() {
         assert_eq!(steady_size(16, 8).await, 1);
-        for turns in [2, 16] {
-            let size = steady_size(turns, 50).await;
-            assert!(size >= 16, "at least half full, with {turns} turns: {size}");
-        }
+        let size = steady_size(2, 50).await;
+        assert!(size >= 16, "at least half full: {size}");
     }
 }
