@@ -56,8 +56,8 @@ pub struct Keyring {
 #[derive(Default)]
 struct UnsealedKeys {
     keks: HashMap<(BucketId, u32), Arc<BucketKey>>,
-    /// Whether each value is sealed under a key of its own.
-    apart: bool,
+    /// The feature level that they seal for.
+    level: u32,
 }
 
 /// The ring keys, with what is derived from them.
@@ -136,15 +136,15 @@ impl Keyring {
     /// Learns that the state has at least this feature level, which decides how new values are sealed.
     pub fn note_level(&self, level: u32) {
         let mut unsealed = self.unsealed();
-        if level >= feature_level::SEALED_APART && !unsealed.apart {
-            unsealed.apart = true;
+        if level > unsealed.level {
+            unsealed.level = level;
             unsealed.keks.clear();
         }
     }
 
     /// Whether each value is sealed under a key of its own.
     pub fn seals_apart(&self) -> bool {
-        self.unsealed().apart
+        self.unsealed().level >= feature_level::SEALED_APART
     }
 
     /// The ring key for new values.
@@ -184,11 +184,16 @@ impl Keyring {
         let kek = self.unwrap(bucket, version, wrapped)?;
         // Locked until the key is kept, so that no key stays that seals as before the level rose.
         let mut unsealed = self.unsealed();
-        let kek = match unsealed.apart {
+        let kek = match unsealed.level >= feature_level::SEALED_APART {
             true => kek.with_item_keys(),
             false => kek,
         };
-        let key = Arc::new(BucketKey::new(self.provider.clone(), bucket, kek));
+        let key = Arc::new(BucketKey::new(
+            self.provider.clone(),
+            bucket,
+            kek,
+            unsealed.level,
+        ));
         unsealed.keks.insert((bucket, version), key.clone());
         Ok(key)
     }

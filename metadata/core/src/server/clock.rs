@@ -44,12 +44,14 @@ impl Job<Core> for Clock {
 }
 
 async fn first_reading(core: &Core) -> Result<ClockReading, Failure> {
-    let clock = core.read(|store| CLOCK.get(store, &())).await?;
-    // Cluster time that has never moved means a new cluster, which gets the level of this build.
+    let read = core.read(|store| Ok((CLOCK.get(store, &())?, feature_level::of_namespace(store)?)));
+    let (clock, level) = read.await?;
+    // An earlier leader may have raised it.
+    core.keyring.note_level(level);
+    // Cluster time that has never moved means a new cluster.
     if clock.is_none() {
-        let was_lower = core.feature_level().await? < feature_level::KNOWN;
         core.raise_level_to(feature_level::KNOWN).await?;
-        if was_lower {
+        if level < feature_level::KNOWN {
             core.jobs.wake_all();
         }
     }
