@@ -110,6 +110,8 @@ class Site:
         self.clients: dict[str, S3] = {}
         # The variables that give new processes another clock.
         self.clock: dict[str, str] = {}
+        # The feature level that it is deployed with. Empty: the highest.
+        self.first_level = ""
 
     @property
     def servers(self) -> list[str]:
@@ -166,6 +168,7 @@ class Site:
             "STRONGROOM_CLUSTER": str(self.folder / "operator" / profile),
             "STRONGROOM_BACKUPS": str(self.folder / "backups"),
             "STRONGROOM_LOG_FILE_MIB": "4",
+            "STRONGROOM_TEST_FIRST_LEVEL": self.first_level,
             # Every read must reach the disks.
             "STRONGROOM_READ_CACHE_MIB": "0",
             "AWS_SHARED_CREDENTIALS_FILE": str(self.folder.parent / "credentials"),

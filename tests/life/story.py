@@ -20,6 +20,8 @@ from .model import BUCKETS
 from .steps import ENDING, KINDS, STEPS, Refused, last_step
 
 SHORTENING_SECONDS = 1800
+# Site a stays at the feature level before while only these happen. So it has rows of both levels.
+BEFORE_UPGRADE = {"objects", "shards", "versions", "locks", "datasets"}
 SETTINGS = hypothesis.settings(
     deadline=None,
     database=None,
@@ -41,6 +43,7 @@ class Telling:
     left_out: list[str] = field(default_factory=list)
     # For each finding, how many lines the story had.
     found_at: list[int] = field(default_factory=list)
+    is_upgraded: bool = False
     is_over: bool = False
     doubt: str = ""
     error: str = ""
@@ -58,6 +61,9 @@ class Telling:
         self.life.moment += 1
         began = time.monotonic()
         with self.guarded():
+            if step.kind not in BEFORE_UPGRADE and not self.is_upgraded:
+                self.life.must("a", self.life.sites["a"].run("metadata raise"), "the upgrade")
+                self.is_upgraded = True
             try:
                 step.take(self.life, *arguments)
                 self.taken.append(step.name)

@@ -106,6 +106,11 @@ impl Running {
         config: NodeConfig,
         service: ServerConfig,
     ) -> Result<Self> {
+        // `begin` chooses the level.
+        let service = ServerConfig {
+            first_level: 1,
+            ..service
+        };
         let began = Instant::now();
         let (store, found) = Store::open_with(&rows, &rows_of(folder))?;
         let opened = began.elapsed();

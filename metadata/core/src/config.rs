@@ -26,6 +26,8 @@ pub struct ServerConfig {
     /// Gateways spread their reads over all servers once calls at the leader find so many other reads under way. 0:
     /// always.
     pub busy_from: usize,
+    /// The feature level of a new cluster. Tests lower it, to get the rows of an earlier release.
+    pub first_level: u32,
 }
 
 impl ServerConfig {
@@ -41,6 +43,9 @@ impl ServerConfig {
 
     /// The defaults: seven days, six hours, ten minutes, and a sixteenth of the safe number of seals.
     pub fn new(default_profile: Profile) -> Self {
+        let first_level =
+            cfg!(debug_assertions).then(|| std::env::var("STRONGROOM_TEST_FIRST_LEVEL"));
+        let first_level = first_level.and_then(|it| it.ok()?.parse().ok());
         Self {
             default_profile,
             abandoned_after: Duration::from_secs(7 * 24 * 3600),
@@ -50,6 +55,7 @@ impl ServerConfig {
             worn_after: 1 << 28,
             pace: Pace::Normal,
             busy_from: 8,
+            first_level: first_level.unwrap_or(metadata_state::feature_level::KNOWN),
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::trace::{Record, Trace};
 use crate::world::World;
 use futures::FutureExt;
 use messages::metadata::{Bucket, Versioning};
+use metadata::feature_level::KNOWN;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -81,11 +82,14 @@ fn simulate(seed: u64, doomed: Option<Doomed>, plant: Option<Plant>, record: Rec
         let trace = Trace::begin(record);
         // In a destruction the servers have their keys, and would write a real copy.
         let copy = DiskCopy::draw(seed, plant).filter(|_| doomed.is_none());
-        let world = World::begin(dice.split(), doomed, plant, copy, trace.clone()).await;
+        let is_upgraded = seed % 3 == 1 && doomed.is_none() && plant.is_none();
+        let level = KNOWN - u32::from(is_upgraded);
+        let world = World::begin(dice.split(), doomed, plant, copy, level, trace.clone()).await;
         let kind = Kind::draw(&mut dice);
         let mut run = Run {
             bucket: world.bucket(kind).await,
             kind,
+            level,
             contents: Arc::default(),
             nemesis: Arc::new(Nemesis::new(Arc::clone(&world))),
             world,
@@ -128,6 +132,8 @@ pub(crate) struct Run {
     pub(crate) world: Arc<World>,
     pub(crate) bucket: Bucket,
     pub(crate) kind: Kind,
+    /// The cluster's feature level.
+    level: u32,
     contents: Arc<Contents>,
     pub(crate) nemesis: Arc<Nemesis>,
     history: Arc<History>,
@@ -139,7 +145,7 @@ impl Run {
     pub(crate) fn worker(&self, number: u64, window: ByteCount) -> Worker {
         // As if its cut had just changed, and only some gateways knew.
         let mut bucket = self.bucket.clone();
-        if number % 2 == 1 {
+        if number % 2 == 1 && self.level == KNOWN {
             bucket.profile = bucket.profile.with_cut(Cut::Even);
         }
         Worker {
@@ -160,6 +166,9 @@ impl Run {
         self.keep_versions().await;
         if let Some(doomed) = doomed {
             return self.destroy(doomed).await;
+        }
+        if self.level < KNOWN {
+            self.upgrade().await?;
         }
         for _ in 0..1 + self.dice.below(3) {
             self.round().await?;
@@ -201,6 +210,25 @@ impl Run {
         if self.kind == Kind::Locked {
             self.remove_unlocked().await?;
         }
+        Ok(())
+    }
+
+    /// Leaves rows of the level before, which the later rounds read and change.
+    async fn upgrade(&mut self) -> Result<(), String> {
+        self.round().await?;
+        self.heal().await?;
+        while self
+            .world
+            .fleet
+            .leader()
+            .await
+            .core
+            .raise_level()
+            .await
+            .is_err()
+        {}
+        self.level = KNOWN;
+        self.world.faults.note("raised level");
         Ok(())
     }
 

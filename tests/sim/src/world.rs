@@ -85,6 +85,7 @@ impl World {
         doomed: Option<Doomed>,
         plant: Option<Plant>,
         copy: Option<DiskCopy>,
+        first_level: u32,
         trace: Trace,
     ) -> Arc<Self> {
         let faults = Faults::default();
@@ -101,6 +102,7 @@ impl World {
             },
             wraps_last: Duration::from_millis(WRAPS_LAST),
             busy_from: 0,
+            first_level,
             // At the normal pace, a destruction waits most of the time.
             pace: doomed.map_or(Pace::Normal, |_| Pace::Trial),
             ..ServerConfig::new("4+2".parse().expect("a profile"))

@@ -50,8 +50,8 @@ async fn first_reading(core: &Core) -> Result<ClockReading, Failure> {
     core.keyring.note_level(level);
     // Cluster time that has never moved means a new cluster.
     if clock.is_none() {
-        core.raise_level_to(feature_level::KNOWN).await?;
-        if level < feature_level::KNOWN {
+        core.raise_level_to(core.config.first_level).await?;
+        if level < core.config.first_level {
             core.jobs.wake_all();
         }
     }

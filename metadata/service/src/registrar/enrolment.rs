@@ -77,7 +77,8 @@ impl Registrar {
     /// # Errors
     /// When the service does not answer.
     pub async fn note_first(&self, key: &[u8], address: String) -> Result<NodeId, MetadataError> {
-        self.server.core.raise_level().await?;
+        let core = &self.server.core;
+        core.raise_level_to(core.config.first_level).await?;
         let role = ServerRole::Metadata;
         let lifetime_ms = 1000 * TOKEN_LIFETIME_SECONDS.start();
         let made = self.propose(ClusterCommand::AddToken {
