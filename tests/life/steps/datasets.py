@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from ..findings import Promise
+from ..ground import PROBES
 from ..judge import BucketReader
 from ..life import Life
 from ..model import DATASETS, KEYS, Bucket, Dataset, Entry, Name
-from ..site import Answer
+from ..site import PATIENCE, Answer
 from .table import Refused, accepted, each, step
 
 
@@ -163,6 +164,22 @@ def import_folder(life: Life, delivery: str, bucket: Bucket, how: str) -> None:
     life.judge()
     for it in number:
         note_version(life, bucket, it)
+
+
+@step("import", 1, Life.working)
+def import_empty_folder(life: Life, name: str) -> None:
+    """Its marker is there until it has a file. The model has no such keys."""
+    site, folder = life.sites[name], f"folders{life.moment}"
+    Path(folder, "valid").mkdir(parents=True)
+    line = f"dataset import {folder} s3://{PROBES}/{folder}/ --keep-empty-folders --delete"
+    for expected in ("valid/", "valid/sample"):
+        accepted(site.run(line))
+        at = {"Bucket": PROBES, "Prefix": f"{folder}/"}
+        page = life.must(name, site.s3("steward0").call("list_objects_v2", PATIENCE, **at), "a list")
+        keys = [it["Key"] for it in page.fields.get("Contents", ())]
+        if keys != [f"{folder}/{expected}"]:
+            life.report(Promise.TRUE, "an import equals its folder", f"{folder} has {keys}")
+        Path(folder, "valid/sample").write_text(folder)
 
 
 def documents(answer: Answer) -> list[dict[str, Any]]:
