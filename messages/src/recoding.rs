@@ -58,6 +58,9 @@ pub struct RecodeRequest {
     pub failed: Vec<(BlobId, RecodeFailure)>,
     /// How many more it takes.
     pub most: u32,
+    /// False up to version 0.4.0. Such a gateway ignores the cut of a profile.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub knows_cuts: bool,
 }
 
 /// The answer to a [`RecodeRequest`].
@@ -406,7 +409,7 @@ impl fmt::Display for RecodingWait {
                 "no group of the new coding has all its disks. It goes on when they are back or healed",
             ),
             Self::NoGateway => f.write_str(
-                "no gateway takes the work. Start a gateway whose label covers the bucket",
+                "no gateway takes the work. Start a gateway whose label covers the bucket, with the newest program",
             ),
         }
     }

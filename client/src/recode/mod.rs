@@ -124,6 +124,7 @@ async fn ask(
         working: working.to_vec(),
         failed: failed.to_vec(),
         most: u32::try_from(MAX_TASKS.saturating_sub(working.len())).unwrap_or(0),
+        knows_cuts: true,
     };
     let send = || context.metadata.recode_tasks(request.clone());
     context.metadata.call(send).await

@@ -23,6 +23,7 @@ pub(super) fn request() -> RecodeRequest {
         working: vec![BLOB],
         failed: vec![(BlobId::new(62), RecodeFailure::Unwritten)],
         most: 7,
+        knows_cuts: false,
     }
 }
 

@@ -25,7 +25,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::Label;
 use types::id::{BlobId, DiskId, SessionId};
-use types::profile::{DiskClass, Profile};
+use types::profile::{Cut, DiskClass, Profile};
 use types::size::ByteCount;
 
 /// When a gateway asks again while blobs wait, and while none does.
@@ -97,6 +97,7 @@ struct TaskSearch<'a> {
     label: Option<&'a Label>,
     limit: Option<ByteCount>,
     most: usize,
+    knows_cuts: bool,
     tasks: Vec<RecodeTask>,
 }
 
@@ -144,6 +145,7 @@ impl Recoder {
                         label: label.as_deref(),
                         limit: repair_pace.limit,
                         most: room.min(request.most as usize),
+                        knows_cuts: request.knows_cuts,
                         tasks: Vec::new(),
                     };
                     let mut dispatcher = dispatcher.lock();
@@ -391,6 +393,9 @@ impl Dispatcher {
         let BlobRowLocation::Runs { profile, runs } = blob.place else {
             return Ok(());
         };
+        if !search.knows_cuts && [profile.cut(), row.wanted.cut()].contains(&Cut::Even) {
+            return Ok(());
+        }
         *room -= i128::from(bytes.get());
         let now = Instant::now();
         self.paced_until = search.limit.map(|limit| {

@@ -280,6 +280,34 @@ async fn recoding_waits_and_keeps_its_pace() {
     );
 }
 
+/// It would write the old cut again, and get the blob again, for ever.
+#[tokio::test(start_paused = true)]
+async fn an_earlier_gateway_gets_no_blob_to_cut() {
+    let site = Site::new().await;
+    site.put(30_000).await;
+    site.client.shutdown().await;
+    let (server, goal) = (&site.gateway.server, RecodeGoal::cut(Cut::Even));
+    server
+        .recoder
+        .start_recoding(site.gateway.bucket.id, goal)
+        .await
+        .unwrap();
+    site.until(|status| status.summary.waits == Some(RecodingWait::NoGateway))
+        .await;
+    let session = server.open_session(NodeId::new(7)).await.unwrap().id;
+    for (knows_cuts, tasks) in [(false, 0), (true, 1)] {
+        let request = RecodeRequest {
+            session,
+            working: Vec::new(),
+            failed: Vec::new(),
+            most: 8,
+            knows_cuts,
+        };
+        let orders = server.recoder.recode_tasks_up_to(None, request).await;
+        assert_eq!(orders.unwrap().tasks.len(), tasks);
+    }
+}
+
 /// A gateway neither gets nor switches a blob above its label, and the status says that no gateway takes the work.
 #[tokio::test(start_paused = true)]
 async fn a_gateway_recodes_nothing_above_its_label() {
@@ -308,6 +336,7 @@ async fn a_gateway_recodes_nothing_above_its_label() {
         working: Vec::new(),
         failed: Vec::new(),
         most: 8,
+        knows_cuts: true,
     };
     let tasks = async |label| {
         server
