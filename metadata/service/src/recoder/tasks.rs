@@ -5,10 +5,11 @@
 
 use super::{Recoder, rows_from};
 use crate::fleet::healing::MAX_FILL_PERCENT;
+use erasure::BlobLayout;
 use messages::metadata::MetadataError;
 use messages::recoding::{
     MAX_RECODE_TASKS, RecodeFailure, RecodeOrders, RecodeRequest, RecodeTask, RecodedBlob,
-    RecodingWait, stored_bytes,
+    RecodingWait,
 };
 use metadata_core::Pace;
 use metadata_raft::time::millis;
@@ -370,7 +371,8 @@ impl Dispatcher {
         row: &QueuedBlobRow,
         search: &mut TaskSearch<'_>,
     ) -> Result<(), StoreError> {
-        let (class, bytes) = (row.wanted.class(), stored_bytes(row.length, row.wanted));
+        let (class, layout) = (row.wanted.class(), BlobLayout::new(row.wanted, row.length));
+        let bytes = ByteCount::new(layout.stored_bytes(0..layout.chunks(), row.wanted));
         let room = self.outlook.room.entry(class).or_default();
         let percent = MAX_FILL_PERCENT;
         let wait = match self.outlook.profiles.get(&row.wanted.without_cut()) {
