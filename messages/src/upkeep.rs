@@ -166,6 +166,9 @@ pub struct ClusterHealth {
     pub only_small_objects: bool,
     /// The remaining repairs, for each disk that lacks shards.
     pub repairs: Vec<RepairBacklog>,
+    /// The repairs are too many to count in time. `tolerates` and `repairs` follow from the last count, and decide nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recounting: bool,
     /// How many delete tasks remain.
     pub deletes: u64,
     /// Deleted blobs that are not reclaimed yet, usually because the reclaim delay is not over.

@@ -4,7 +4,7 @@ use super::recovery::RecoveryWarning;
 use super::status::ClusterStatus;
 
 impl ClusterStatus {
-    /// A warning for each server that should change its engine, or that has not verified its rows yet.
+    /// A warning for each server that should change its engine, or that has not verified or counted its rows yet.
     pub(crate) fn row_cache_warnings(&self) -> Vec<RecoveryWarning> {
         let caches = self.health.iter().flat_map(|health| &health.row_caches);
         let warnings = caches.map(|(node, cache)| {
@@ -27,7 +27,13 @@ impl ClusterStatus {
                 command: None,
             }
         });
-        warnings.collect()
+        let recount = self.health.iter().filter(|health| health.is_recounting);
+        let recount = recount.map(|_| RecoveryWarning {
+            title: "The repairs are being counted".to_owned(),
+            detail: "Shards that were lost since the last count are not in this status.".to_owned(),
+            command: None,
+        });
+        warnings.chain(recount).collect()
     }
 }
 

@@ -16,11 +16,16 @@ use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BLOBS;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
 use types::cluster_settings::Setting;
 use types::id::DiskId;
 
 /// If this many blobs in a row are dead, there may be a living one. That errs on the safe side.
 const BLOBS_LOOKED_AT: usize = 1024;
+
+/// `status` waits for 3 s. A million repairs take about this long to count.
+const SLOW: Duration = Duration::from_secs(2);
 
 impl Fleet {
     /// How safe the data is while these disks are away.
@@ -28,7 +33,14 @@ impl Fleet {
         &self,
         named: BTreeSet<DiskId>,
     ) -> Result<ClusterHealth, MetadataError> {
-        let tally = self.tally().await?;
+        let slow = self.slow_tally.lock().clone();
+        let (tally, is_recounting) = match slow {
+            Some(last) => match timeout(SLOW, self.tally()).await {
+                Ok(tally) => (tally?, false),
+                Err(_) => (last, true),
+            },
+            None => (self.tally().await?, false),
+        };
         let mut away = named.clone();
         let health = self.read_placed(move |store, placement| {
             // The caller may not know these yet.
@@ -36,6 +48,7 @@ impl Fleet {
             let health = tally.health(placement, &away);
             Ok(ClusterHealth {
                 only_small_objects: health.tolerates.is_none() && has_living_blob(store)?,
+                is_recounting,
                 ..health
             })
         });
@@ -57,6 +70,7 @@ impl Fleet {
         run_to_completion(async move {
             let tally = Arc::new(fleet.build_tally(held.as_deref()).await?);
             *held = Some(tally.clone());
+            *fleet.slow_tally.lock() = (tally.took > SLOW).then(|| tally.clone());
             Ok(tally)
         })
         .await

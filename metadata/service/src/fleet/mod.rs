@@ -59,6 +59,8 @@ pub struct Fleet {
     placement_reload: tokio::sync::Mutex<()>,
     /// Held while the tally is made, so that simultaneous requests read the rows only once.
     tally: Arc<tokio::sync::Mutex<Option<Arc<RepairTally>>>>,
+    /// The last tally, if it took long.
+    slow_tally: Mutex<Option<Arc<RepairTally>>>,
     disk_reports: Mutex<DiskReports>,
     /// Held while the list is read again.
     access: tokio::sync::Mutex<Option<CachedAccessList>>,
@@ -75,6 +77,7 @@ impl Fleet {
             placement: Mutex::default(),
             placement_reload: tokio::sync::Mutex::default(),
             tally: Arc::default(),
+            slow_tally: Mutex::default(),
             disk_reports: Mutex::default(),
             access: tokio::sync::Mutex::default(),
             replacing: Arc::default(),

@@ -121,6 +121,9 @@ impl DiskOperations {
                  Bring disks back first. If {lost} is lost for good: strongroom disk replace {lost} --lost",
                 -short
             ),
+            _ if health.is_recounting => {
+                bail!("the repairs are being counted; try again in a minute")
+            }
             _ => Ok(()),
         }
     }

@@ -357,6 +357,7 @@ impl DiskSources {
         let readable = disks.iter().any(DiskReport::is_readable);
         ensure!(readable, "none of {} disks serves", disks.len());
         let health = self.upkeep.health(Vec::new()).await?;
+        ensure!(!health.is_recounting, "the repairs are being counted");
         for report in disks
             .iter()
             .filter(|report| report.state == DiskState::Serving)
