@@ -170,6 +170,9 @@ pub struct RecoveryStatus {
     /// How many buckets a restore has left open to their owners alone.
     #[serde(default, skip_serializing_if = "is_default")]
     pub owner_only_buckets: u64,
+    /// How often the recovery key can still be replaced, once half of the limit is used.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replacements_left: Option<usize>,
     /// The copy on the data disks. `None` below the feature level for it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub disk_copy: Option<DiskCopyStatus>,

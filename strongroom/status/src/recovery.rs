@@ -77,6 +77,13 @@ pub fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
             Some("strongroom recovery new-key --out FILE"),
         ));
     }
+    if let Some(left) = status.replacements_left {
+        warnings.push(warning(
+            &format!("The recovery key can be replaced {left} more times"),
+            "Each destruction replaces it, so gather records in lists:",
+            Some("strongroom destroy begin --erase-list FILE"),
+        ));
+    }
     if let count @ 1.. = status.owner_only_buckets {
         warnings.push(warning(
             &format!("Buckets that are open to their owners alone since the restore: {count}"),

@@ -10,10 +10,11 @@ use messages::metadata::MetadataError;
 use messages::recovery::{BackupSummary, RecoveryStatus, ServerBackups};
 use metadata_core::Core;
 use metadata_raft::{ClusterHistory, stored_backups};
+use metadata_state::apply::MAX_RETIRED;
 use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION};
+use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION, RECOVERY};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +54,10 @@ impl Recovery {
         let read = move |store: &Store| {
             let has_level = feature_level::of_cluster(store)? >= feature_level::DISK_COPY;
             let disk_copy = has_level.then(|| copy.status(store, &settings));
+            let retired = RECOVERY.get(store, &())?.unwrap_or_default().retired.len();
             Ok(Some(RecoveryStatus {
+                replacements_left: (retired >= MAX_RETIRED / 2)
+                    .then(|| MAX_RETIRED.saturating_sub(retired)),
                 disk_copy: disk_copy.transpose()?,
                 keys: kept_keys(store)?,
                 backups,

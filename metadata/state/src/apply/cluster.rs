@@ -15,7 +15,7 @@ pub(crate) mod label_names;
 mod named_keys;
 pub(crate) mod policies;
 pub(crate) mod policy_rows;
-mod recovery;
+pub(super) mod recovery;
 pub(in crate::apply) mod revoked_operators;
 mod ring_key;
 pub(crate) mod roles;

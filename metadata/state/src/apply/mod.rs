@@ -38,6 +38,7 @@ pub(crate) use crate::apply::cluster::healing::forget_outages;
 pub use crate::apply::cluster::join_tokens::MAX_TOKENS;
 pub use crate::apply::cluster::label_names::MAX_LABEL_WORDS;
 pub(crate) use crate::apply::cluster::policies::forget_user;
+pub use crate::apply::cluster::recovery::MAX_RETIRED;
 pub(crate) use crate::apply::cluster::roles::forget_role;
 pub use crate::apply::cluster::slot_moves::MAX_MOVES;
 pub(crate) use crate::apply::cluster::slot_moves::{any_group, reopen_group};

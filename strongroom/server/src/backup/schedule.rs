@@ -186,6 +186,7 @@ mod tests {
             let status = RecoveryStatus {
                 deletions_held: false,
                 owner_only_buckets: 0,
+                replacements_left: None,
                 disk_copy: None,
                 keys: KeptKeys {
                     recovery_key,

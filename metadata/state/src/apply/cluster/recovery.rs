@@ -20,7 +20,7 @@ use messages::approvals::ApprovalSubject;
 use messages::recovery::RecoveryPublicKey;
 
 /// Most recovery keys that were replaced. Receipts of destructions name them all.
-const MAX_RETIRED: usize = 1000;
+pub const MAX_RETIRED: usize = 1000;
 
 pub(in crate::apply) fn apply(txn: &mut Txn<'_>, command: &RecoveryCommand) -> ApplyResult {
     require_cluster_level(txn, feature_level::RECOVERY_KEYS)?;
