@@ -82,7 +82,7 @@ impl TrailMover {
         stored: &StoredTrail,
         retention: Retention,
     ) -> io::Result<()> {
-        for (number, length) in stored.files().await? {
+        for (number, length) in stored.files(0, usize::MAX).await? {
             let mut lock = match self.locks.get(&(stored.server, number)) {
                 Some(lock) => *lock,
                 None => {

@@ -26,6 +26,8 @@ const LANDMARK_BYTES: usize = 256;
 const SEARCH_TIME: Duration = Duration::from_secs(1);
 /// Files whose indexes are read at once.
 const SEARCHED_FILES: usize = 16;
+/// Most files of a store that one page lists. They fit into one answer of S3.
+const LISTED_FILES: usize = if cfg!(test) { 1 } else { 900 };
 
 /// Where the files of a trail are.
 enum TrailFiles<'a> {
@@ -106,14 +108,25 @@ impl StoredTrail {
         from: Option<TrailPosition>,
         query: TrailQuery,
     ) -> io::Result<TrailPage> {
-        let files = BTreeMap::from_iter(self.files().await?);
+        let mut files = self
+            .files(from.unwrap_or_default().file, LISTED_FILES + 1)
+            .await?;
+        let later = files
+            .get(LISTED_FILES)
+            .map(|&(file, _)| TrailPosition { file, records: 0 });
+        files.truncate(LISTED_FILES);
+        let files = BTreeMap::from_iter(files);
         let numbers = files.keys().copied().collect();
         let search = Search {
             own: self.server,
             query,
         };
         let reader = PageReader::new(TrailFiles::Stored(self, files), from, Some(search));
-        reader.read(numbers, None).await
+        let page = reader.read(numbers, None).await?;
+        Ok(TrailPage {
+            next: page.next.or(later),
+            ..page
+        })
     }
 }
 

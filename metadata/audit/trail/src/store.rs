@@ -16,8 +16,13 @@ pub type StoreFuture<'a, T> = BoxFuture<'a, io::Result<T>>;
 
 /// Files by name. A name means the first file that was stored under it, whatever was written or deleted later.
 pub trait TrailStore: Send + Sync + 'static {
-    /// The names that begin with a prefix, in order, with the lengths of their files.
-    fn list<'a>(&'a self, prefix: &'a str) -> StoreFuture<'a, Vec<(String, ByteCount)>>;
+    /// The first `most` names that begin with a prefix and follow `after`, in order, with the lengths of their files.
+    fn list<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: &'a str,
+        most: usize,
+    ) -> StoreFuture<'a, Vec<(String, ByteCount)>>;
 
     /// Reads exactly so many bytes.
     fn read<'a>(
@@ -50,19 +55,32 @@ impl StoredTrail {
         self.folder() + &file_name(number)
     }
 
-    /// The numbers of the files, in order, with their lengths.
-    pub(super) async fn files(&self) -> io::Result<Vec<(u32, ByteCount)>> {
-        let folder = self.folder();
-        let listed = self.store.list(&folder).await?.into_iter();
-        let numbered = listed
-            .filter_map(|(name, length)| Some((file_number(name.strip_prefix(&folder)?)?, length)));
-        Ok(numbered.collect())
+    /// The numbers of up to `most` files from `first` on, in order, with their lengths.
+    pub(super) async fn files(&self, first: u32, most: usize) -> io::Result<Vec<(u32, ByteCount)>> {
+        let (folder, mut files) = (self.folder(), Vec::new());
+        let mut after = first
+            .checked_sub(1)
+            .map_or_else(String::new, |it| self.name(it));
+        // Foreign files in the folder must not look like its end.
+        loop {
+            let wanted = most - files.len();
+            let listed = self.store.list(&folder, &after, wanted).await?;
+            let is_last = listed.len() < wanted;
+            for (name, length) in listed {
+                let number = name.strip_prefix(&folder).and_then(file_number);
+                files.extend(number.map(|it| (it, length)));
+                after = name;
+            }
+            if is_last || files.len() >= most {
+                return Ok(files);
+            }
+        }
     }
 
     /// `None`: the store has no such file.
     pub(super) async fn length(&self, number: u32) -> io::Result<Option<ByteCount>> {
         let name = self.name(number);
-        let mut listed = self.store.list(&name).await?.into_iter();
+        let mut listed = self.store.list(&name, "", 1).await?.into_iter();
         Ok(listed.find_map(|(found, length)| (found == name).then_some(length)))
     }
 

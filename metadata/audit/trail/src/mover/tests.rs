@@ -43,9 +43,17 @@ impl MemoryStore {
 }
 
 impl TrailStore for MemoryStore {
-    fn list<'a>(&'a self, prefix: &'a str) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
+    fn list<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: &'a str,
+        most: usize,
+    ) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
         let files = self.files.lock();
-        let files = files.iter().filter(|(name, _)| name.starts_with(prefix));
+        let files = files
+            .iter()
+            .filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after)
+            .take(most);
         let files = files.map(|(name, (it, _))| (name.clone(), ByteCount::new(it.len() as u64)));
         self.answer(files.collect())
     }
@@ -114,11 +122,18 @@ async fn moved_files_are_read() {
     assert_eq!(verify(&trail, &[head]).await, (reads(0..8), None));
 
     let stored = trail.stored_trail_of(OWN, trail.key().clone()).unwrap();
-    let pieces = stored
-        .search(None, query(WantedRecords::After(0)))
-        .await
-        .unwrap()
-        .pieces;
+    let foreign = (format!("{FIRST}.bak"), (Bytes::new(), WallTime(0)));
+    store.files.lock().extend([foreign]);
+    let (mut pieces, mut from, mut pages) = (Vec::new(), Some(Default::default()), 0);
+    while from.is_some() {
+        let page = stored
+            .search(from, query(WantedRecords::After(0)))
+            .await
+            .unwrap();
+        (from, pages) = (page.next, pages + 1);
+        pieces.extend(page.pieces);
+    }
+    assert!(pages > 1);
     assert_eq!(pieces, trail.read(None).await.unwrap().pieces[..6]);
     let foreign = trail
         .stored_trail_of(OWN, seal::StorageKey::new([3; 32]))

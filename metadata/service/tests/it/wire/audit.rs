@@ -53,7 +53,12 @@ pub(super) fn audited() -> World {
 struct EmptyStore;
 
 impl TrailStore for EmptyStore {
-    fn list<'a>(&'a self, _: &'a str) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
+    fn list<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a str,
+        _: usize,
+    ) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
         Box::pin(async { Ok(Vec::new()) })
     }
 

@@ -50,14 +50,22 @@ impl S3TrailStore {
         }
     }
 
-    /// The oldest version of each name with a prefix, and its length.
-    async fn oldest(&self, prefix: &str) -> Result<BTreeMap<String, (String, ByteCount)>> {
+    /// The oldest version of the first names with a prefix that follow `start`, and its length.
+    async fn oldest(
+        &self,
+        prefix: &str,
+        start: &str,
+        most: usize,
+    ) -> Result<BTreeMap<String, (String, ByteCount)>> {
         let (prefix, mut oldest) = (format!("{}{prefix}", self.prefix), BTreeMap::new());
+        let start = (!start.is_empty()).then(|| format!("{}{start}", self.prefix));
         let mut after: Option<(String, String)> = None;
         loop {
             let mut query = vec![("versions", ""), ("prefix", &prefix)];
             if let Some((key, version)) = &after {
                 query.extend([("key-marker", &**key), ("version-id-marker", version)]);
+            } else if let Some(start) = &start {
+                query.push(("key-marker", start));
             }
             let endpoint = self.endpoint()?;
             let listed = endpoint.send(&Method::GET, &self.bucket, &query, Bytes::new());
@@ -72,7 +80,8 @@ impl S3TrailStore {
                     oldest.insert(name.to_owned(), (field("VersionId")?, length));
                 }
             }
-            if element(&document, "IsTruncated").as_deref() != Some("true") {
+            // The last name of a page may have older versions, so one name more is listed.
+            if oldest.len() > most || element(&document, "IsTruncated").as_deref() != Some("true") {
                 break;
             }
             let next =
@@ -83,6 +92,7 @@ impl S3TrailStore {
             );
             after = next;
         }
+        let oldest = BTreeMap::from_iter(oldest.into_iter().take(most));
         let mut versions = self.versions.lock();
         if versions.len() >= MAX_VERSIONS {
             versions.clear();
@@ -108,7 +118,7 @@ impl S3TrailStore {
         let version = match known {
             Some(version) => version,
             None => {
-                self.oldest(name)
+                self.oldest(name, "", 1)
                     .await?
                     .remove(name)
                     .context("it is not there")?
@@ -158,9 +168,14 @@ impl S3TrailStore {
 }
 
 impl TrailStore for S3TrailStore {
-    fn list<'a>(&'a self, prefix: &'a str) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
+    fn list<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: &'a str,
+        most: usize,
+    ) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
         self.attempt("listing", prefix, async move {
-            let oldest = self.oldest(prefix).await?.into_iter();
+            let oldest = self.oldest(prefix, after, most).await?.into_iter();
             Ok(oldest.map(|(name, (_, length))| (name, length)).collect())
         })
     }
