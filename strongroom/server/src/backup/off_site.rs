@@ -19,7 +19,7 @@ async fn list(place: &S3Place) -> Result<Vec<StoredBackup>> {
         place: place.clone(),
     };
     let mut backups = Vec::new();
-    for (name, about) in bucket.descriptions(&bucket.list().await?).await? {
+    for (name, about) in bucket.descriptions(&bucket.list_whole().await?).await? {
         let unknown =
             || format!("{place}{name}/{DESCRIPTION_FILE} is damaged, or of a later build");
         let about = about.with_context(unknown)?;

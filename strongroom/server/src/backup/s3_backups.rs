@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use metadata::raft::{BackupDescription, DESCRIPTION_FILE, is_row_file};
 use reqwest::Method;
-use s3_endpoint::{S3Answer, S3Endpoint, element};
+use s3_endpoint::{ListedObject, Listing, S3Answer, S3Endpoint, element};
 use seal::md5::Md5;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -85,35 +85,55 @@ pub struct S3Backups {
 impl S3Backups {
     /// The folders at the place, whole or not, with their files. Files at the place itself are under the empty name.
     pub async fn list(&self) -> Result<BTreeMap<String, FileLengths>> {
-        let S3Place { bucket, prefix } = &self.place;
+        self.list_files(&self.place.prefix).await
+    }
+
+    /// The same with only the files `about`. It takes as long for backups of any size.
+    pub(super) async fn list_whole(&self) -> Result<BTreeMap<String, FileLengths>> {
+        let mut whole = BTreeMap::new();
+        for page in self
+            .pages(&[("prefix", &self.place.prefix), ("delimiter", "/")])
+            .await?
+        {
+            for folder in page.common_prefixes {
+                whole.extend(self.list_files(&(folder.prefix + DESCRIPTION_FILE)).await?);
+            }
+        }
+        Ok(whole)
+    }
+
+    async fn list_files(&self, prefix: &str) -> Result<BTreeMap<String, FileLengths>> {
         let mut folders: BTreeMap<String, FileLengths> = BTreeMap::new();
-        let mut token: Option<String> = None;
+        let pages = self.pages(&[("prefix", prefix)]).await?;
+        for ListedObject { key, size, .. } in pages.into_iter().flat_map(|page| page.contents) {
+            let path = key.strip_prefix(&self.place.prefix).unwrap_or(&key);
+            let (name, file) = path.split_once('/').unwrap_or(("", path));
+            // Anything deeper is no backup, and these names become those of local files.
+            if !file.contains('/') && !["", ".", ".."].contains(&file) {
+                folders
+                    .entry(name.to_owned())
+                    .or_default()
+                    .insert(file.to_owned(), size);
+            }
+        }
+        Ok(folders)
+    }
+
+    async fn pages(&self, filter: &[(&str, &str)]) -> Result<Vec<Listing>> {
+        let (mut pages, mut token) = (Vec::new(), None::<String>);
         loop {
-            let mut query = vec![("list-type", "2"), ("prefix", prefix)];
+            let mut query = [&[("list-type", "2"), ("encoding-type", "url")], filter].concat();
             query.extend(token.as_deref().map(|token| ("continuation-token", token)));
             let listed = self
                 .endpoint
-                .send(&Method::GET, bucket, &query, Bytes::new());
-            let document = listed
-                .await
-                .with_context(|| format!("listing {}", self.place))?
-                .body;
-            let document = String::from_utf8_lossy(&document);
-            for entry in document.split("<Contents>").skip(1) {
-                let key = element(entry, "Key").context("a listed object has no key")?;
-                let length = element(entry, "Size").and_then(|size| size.parse().ok());
-                let length = length.context("a listed object has no size")?;
-                let path = key.strip_prefix(prefix).unwrap_or(&key);
-                let (name, file) = path.split_once('/').unwrap_or(("", path));
-                // Anything deeper is no backup, and these names become those of local files.
-                if !file.contains('/') && !["", ".", ".."].contains(&file) {
-                    let files = folders.entry(name.to_owned()).or_default();
-                    files.insert(file.to_owned(), length);
-                }
-            }
-            token = element(&document, "NextContinuationToken");
+                .send(&Method::GET, &self.place.bucket, &query, Bytes::new())
+                .await;
+            let page = listed.and_then(|it| Listing::parse(&it.body));
+            let mut page = page.with_context(|| format!("listing {}", self.place))?;
+            token = page.next_continuation_token.take();
+            pages.push(page);
             if token.as_deref().is_none_or(str::is_empty) {
-                return Ok(folders);
+                return Ok(pages);
             }
         }
     }
