@@ -54,6 +54,8 @@ pub use scrub::{BeginScrubError, ScrubReport, UnresponsiveNode};
 const TABLE_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the metadata service may take for the table. Reads wait for it.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for a read that has no table yet. That of 10 000 disks has 30 MB or more.
+const WHOLE_TABLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a server may take to report on its disks, or to begin a scrub.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -201,7 +203,11 @@ impl StorageNodes {
             let known = self.known.read();
             known.version
         };
-        match timeout(TABLE_TIMEOUT, UpkeepNews::since(version, &*self.upkeep)).await {
+        let patience = match (version, wanted) {
+            (0, Some(_)) => WHOLE_TABLE_TIMEOUT,
+            _ => TABLE_TIMEOUT,
+        };
+        match timeout(patience, UpkeepNews::since(version, &*self.upkeep)).await {
             Ok(Ok(news)) => match news.table {
                 Some(TableUpdate::Whole(table)) => self.update_table(&table),
                 Some(TableUpdate::Changes { version, disks, .. }) => {

@@ -23,8 +23,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep, timeout};
 
-/// The longest body of an answer.
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
+/// The longest body of an answer. The group table has up to 4 KB for each profile on each disk.
+const MAX_RESPONSE_BYTES: usize = 512 << 20;
 /// The longest head of an answer.
 const MAX_HEAD_BYTES: u32 = 16 << 10;
 /// Calls at a time until the server has said how many it takes. RFC 9113 recommends that servers take so many.

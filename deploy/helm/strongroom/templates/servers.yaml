@@ -211,11 +211,11 @@ spec:
             {{- range $port, $number := $server.ports }}
             - { name: {{ $port }}, containerPort: {{ $number }}{{ if $values.hostNetwork }}, hostPort: {{ $number }}{{ end }} }
             {{- end }}
-          # A server that waits for the others serves no health address yet.
+          # A server that waits for the others serves no health address yet, nor one that loads its rows: 1 TB takes hours.
           startupProbe:
             httpGet: { path: /healthz, port: health }
             periodSeconds: 5
-            failureThreshold: 720
+            failureThreshold: 51840
           livenessProbe:
             httpGet: { path: /healthz, port: health }
             timeoutSeconds: 10

@@ -21,8 +21,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 /// After this long, one of several servers is passed over.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Far more than the status of a hundred thousand disks.
-const MAX_ANSWER_BYTES: u64 = 64 << 20;
+/// The longest answer lists the shards of a disk, with 24 to 38 bytes for each.
+const MAX_ANSWER_BYTES: u64 = 8 << 30;
 
 #[derive(Clone)]
 pub struct AdminApi {
@@ -60,6 +60,11 @@ impl AdminApi {
 
     pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         self.decode(&self.text(path)?)
+    }
+
+    /// For an answer that grows with the data.
+    pub fn get_long<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        self.decode(&self.request(Method::GET, path, Vec::new(), LONG_TIMEOUT)?)
     }
 
     pub fn text(&self, path: &str) -> Result<String> {

@@ -221,7 +221,7 @@ fn check_shards(store: &Store, of: ClusterId, cluster: &Cluster) -> Result<Shard
             None => cluster.status()?.disks.iter().map(|it| it.disk).collect(),
         };
         for disk in disks {
-            match server.get(&format!("/disks/{}/shards", disk.get())) {
+            match server.get_long(&format!("/disks/{}/shards", disk.get())) {
                 Ok(inventory) => inventories.push(inventory),
                 Err(error) if error.is::<NoAnswer>() => {
                     return Err(error.context(format!("listing {disk}")));

@@ -247,8 +247,11 @@ impl ResolvedList {
             !it.versions().iter().all(|id| taken.contains(id))
         })
         .await;
+        let equal = equal.context("searching for equal objects")?;
+        if equal.next.is_some() {
+            eprintln!("strongroom: the list of equal objects is not complete");
+        }
         equal
-            .context("searching for equal objects")?
             .objects
             .iter()
             .for_each(|it| self.note(Note::Equal, it));
