@@ -58,7 +58,7 @@ pub(crate) enum Part {
 }
 
 /// Long whole-system tests, which run one after the other.
-const LONG: [&str; 6] = [
+const LONG: [&str; 7] = [
     // 40 s of load to see whether memory grows, as in `cargo xtask soak mixed`.
     "soak::",
     // Faults of all kinds under load, as in `cargo xtask soak nemesis`.
@@ -67,6 +67,7 @@ const LONG: [&str; 6] = [
     "processes::disk_classes::",
     "processes::linear::five_servers",
     "processes::from_disks::what_was_destroyed",
+    "processes::from_disks::million::",
 ];
 
 enum Step {

@@ -1,5 +1,7 @@
 //! All system disks are lost, and one command restores the cluster from its data disks and its recovery key.
 
+mod million;
+
 use super::SOON;
 use super::hall::Hall;
 use crate::support::{self, MIB, make_bucket};
@@ -33,7 +35,7 @@ const STOCK: [u64; 3] = [900, 100_000, 5 * MIB];
 const FIRST_KEY: &str = "first.key";
 const AS_THE_FILE_SAYS: &str = "the cluster is as the file says\n";
 
-/// The test that runs inside the hall, also for the long test: an ignored one would be skipped there.
+/// The test that runs inside the hall, also for the long test.
 const TEST: &str = "processes::from_disks::the_data_disks_and_the_recovery_key_restore_everything";
 /// Set inside the hall of the long test.
 const DESTROYS: &str = "STRONGROOM_TEST_DESTROYS";
@@ -50,7 +52,7 @@ async fn the_data_disks_and_the_recovery_key_restore_everything() {
         return;
     };
     let mut site = Site::deploy(&hall, destroys);
-    let s3 = site.client();
+    let s3 = Site::client(&site.access_key());
     for bucket in ["load", "recoded", "doomed"] {
         make_bucket(&s3, bucket).await;
         for length in STOCK {
@@ -223,6 +225,8 @@ struct Site<'h> {
     key: String,
     /// Those that the file names.
     disks: Vec<&'static str>,
+    /// Added to the time for work that grows with the objects.
+    patience: Duration,
 }
 
 impl<'h> Site<'h> {
@@ -233,6 +237,7 @@ impl<'h> Site<'h> {
             file: String::new(),
             key: String::new(),
             disks: DISKS.to_vec(),
+            patience: Duration::ZERO,
         };
         site.disks.retain(|disk| drains || *disk != DRAINED);
         for disk in &site.disks {
@@ -274,10 +279,14 @@ impl<'h> Site<'h> {
         serde_json::from_str(&self.hall.run(&[arguments, &["--json"]].concat())).unwrap()
     }
 
-    fn client(&self) -> Client {
+    /// The id and the secret of a new user's key.
+    fn access_key(&self) -> [String; 2] {
         self.hall.run(&["user", "add", "ada"]);
         let key = self.json(&["key", "add", "ada"]);
-        let [id, secret] = ["id", "secret"].map(|field| key[field].as_str().unwrap());
+        ["id", "secret"].map(|field| key[field].as_str().unwrap().to_owned())
+    }
+
+    fn client([id, secret]: &[String; 2]) -> Client {
         let url = format!("http://{GATEWAY}");
         support::client_at(url, Builder::new().build_http(), id, secret)
     }
@@ -303,7 +312,9 @@ impl<'h> Site<'h> {
     }
 
     fn await_current_copy(&self) {
-        wait_until("the copy is current", SOON, || self.has_current_copy());
+        wait_until("the copy is current", SOON + self.patience, || {
+            self.has_current_copy()
+        });
     }
 
     /// The files of the copy on a disk.
@@ -387,9 +398,10 @@ impl<'h> Site<'h> {
     }
 
     fn finish_destruction(&mut self) {
-        let hall = self.hall;
+        let (hall, patience) = (self.hall, self.patience);
         let reach = |state: &str| {
-            wait_until(state, 2 * SOON, || {
+            wait_until(state, 2 * SOON + patience, || {
+                std::thread::sleep(POLL_INTERVAL);
                 hall.run(&["destroy", "status"]).contains(state)
             });
         };
@@ -433,7 +445,8 @@ impl<'h> Site<'h> {
     fn assert_reinstalled_machine_is_taken_back(&self) {
         let before = self.serving();
         self.lose_system_disks(&["c"]);
-        let apply = ["deploy", "apply", &self.file, "--minutes", "2"];
+        let minutes = (2 + self.patience.as_secs() / 60).to_string();
+        let apply = ["deploy", "apply", &self.file, "--minutes", &minutes];
         let printed = self.hall.run(&apply);
         assert!(printed.contains("the cluster is whole"), "{printed}");
         assert_eq!(self.serving(), before);

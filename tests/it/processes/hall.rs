@@ -40,7 +40,7 @@ impl Hall {
         inside.args(["netns", "exec", &hall.name]);
         inside
             .arg(std::env::current_exe().unwrap())
-            .args(["--exact", test]);
+            .args(["--include-ignored", "--exact", test]);
         inside
             .envs(variables(&hall))
             .env(OWNER, std::process::id().to_string());
