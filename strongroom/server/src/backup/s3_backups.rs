@@ -461,14 +461,22 @@ mod tests {
             let token = head.uri.query().unwrap().split_once("continuation-token=");
             let page: usize = token.map_or(0, |(_, page)| page.parse().unwrap());
             let (key, size) = &objects[page];
-            let mut listed = format!("<Contents><Key>{key}</Key><Size>{size}</Size></Contents>");
+            let mut listed = format!(
+                "<Contents><Key>{key}</Key><Size>{size}</Size><ETag>e</ETag><LastModified>d</LastModified></Contents>"
+            );
             if page + 1 < objects.len() {
                 listed += &format!(
                     "<NextContinuationToken>{}</NextContinuationToken>",
                     page + 1
                 );
             }
-            (StatusCode::OK, listed)
+            let more = page + 1 < objects.len();
+            (
+                StatusCode::OK,
+                format!(
+                    "<ListBucketResult>{listed}<IsTruncated>{more}</IsTruncated></ListBucketResult>"
+                ),
+            )
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let bucket = S3Backups {
