@@ -163,7 +163,7 @@ impl Client {
         Ok(metadata.call(|| metadata.bucket_tags(bucket.id)).await?)
     }
 
-    /// Stores a setting of a bucket, or removes it.
+    /// Stores a setting of a bucket, or removes it. `if_policy` is as in [`SetBucketSetting`].
     ///
     /// # Errors
     /// When the bucket does not exist, or the cluster has not reached the feature level for settings.
@@ -172,6 +172,7 @@ impl Client {
         bucket: &Bucket,
         kind: BucketSetting,
         document: Option<String>,
+        if_policy: Option<u64>,
     ) -> Result<(), BucketError> {
         let send = |request| {
             self.context.metadata.set_bucket_setting(SetBucketSetting {
@@ -179,6 +180,7 @@ impl Client {
                 bucket: bucket.id,
                 kind,
                 document: document.clone(),
+                if_policy,
             })
         };
         Ok(self.context.execute(send).await?)

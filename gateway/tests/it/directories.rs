@@ -318,13 +318,22 @@ async fn only_its_author_lifts_a_denial_in_a_shared_role() {
         Keys::in_answer(&assume_any_role(&world, &token(&key, person, "staff")).await)
     };
     let (ann, bob) = (session("ann").await, session("bob").await);
+    let carl = session("carl").await;
     let denial = json!({"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "arn:aws:s3:::team",
         "Condition": {"StringEquals": {"campus:sub": ["ANN", "Bob"]}}});
     let policy = json!({"Version": "2012-10-17", "Statement": denial}).to_string();
+    let grant = json!({"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam:::user/tester"}, "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::team"});
+    let shared = json!({"Version": "2012-10-17", "Statement": [denial, grant]}).to_string();
     let of_policy = |method| ask(method, "/team").query("policy", "");
     for (row, (who, request, status)) in [
         (&bob, ask("PUT", "/team"), 200),
         (&ann, of_policy("PUT").body(policy.clone()), 204),
+        // Ann stays the author.
+        (
+            &carl,
+            of_policy("PUT").header("if-match", "*").body(shared),
+            204,
+        ),
         (&ann, ask("GET", "/team"), 403),
         (&bob, of_policy("PUT").body(policy.clone()), 403),
         (

@@ -23,6 +23,51 @@ fn deny_with(elements: &str, key: &str) -> String {
     )
 }
 
+/// Of several who change the policy that they have read, one succeeds.
+#[tokio::test]
+async fn a_condition_protects_the_change_of_a_colleague() {
+    let world = World::new().await;
+    world.service.core.raise_level().await.unwrap();
+    let at = world.address;
+    ask("PUT", "/bucket").send(at).await;
+    let policy = |method| ask(method, "/bucket").query("policy", "");
+    let put = async |header: &str, tag: &str, number: usize| {
+        let text = deny_with(OF_BUCKET, "aws:SourceVpc") + &" ".repeat(number);
+        policy("PUT")
+            .header(header, tag)
+            .body(text)
+            .send(at)
+            .await
+            .status
+    };
+    let tag = async || {
+        policy("GET")
+            .send(at)
+            .await
+            .header("etag")
+            .unwrap()
+            .to_owned()
+    };
+    assert_eq!(put("if-match", "*", 0).await, 412);
+    assert_eq!(put("if-none-match", "*", 0).await, 204);
+    assert_eq!(put("if-none-match", "*", 1).await, 412);
+    let first = tag().await;
+    let mut raced = futures::future::join_all((1..5).map(|it| put("if-match", &first, it))).await;
+    raced.sort_unstable();
+    assert_eq!(raced, [204, 412, 412, 412]);
+    for (tag, status) in [(first, 412), (tag().await, 204)] {
+        assert_eq!(
+            policy("DELETE")
+                .header("if-match", &tag)
+                .send(at)
+                .await
+                .status,
+            status
+        );
+    }
+    assert_eq!(policy("GET").send(at).await.status, 404);
+}
+
 /// Every kind of new policy is refused with the place of a key that AWS does not know.
 /// Method: each way to store a policy, with a misspelt key and with one that only AWS has values for.
 #[tokio::test]
@@ -142,7 +187,7 @@ async fn stored_policies_stay_and_are_listed() {
     let always = deny_with(OF_BUCKET, key).replace("false", "true");
     let set = world
         .client
-        .set_bucket_setting(&bucket, BucketSetting::Policy, Some(always));
+        .set_bucket_setting(&bucket, BucketSetting::Policy, Some(always), None);
     set.await.expect("stored");
     assert_eq!(
         ask("GET", "/bucket/key").send(world.address).await.status,

@@ -40,6 +40,15 @@ pub struct Bucket {
 }
 
 impl Bucket {
+    /// 0 without a policy.
+    pub fn policy_revision(&self) -> u64 {
+        let policy = self
+            .settings
+            .iter()
+            .find(|it| it.kind == BucketSetting::Policy);
+        policy.map_or(0, |it| it.revision)
+    }
+
     /// The revision of a setting. `None`: it is not set.
     pub fn setting(&self, kind: BucketSetting) -> Option<u64> {
         let mut settings = self.settings.iter();
@@ -138,6 +147,14 @@ pub struct SetBucketSetting {
     pub kind: BucketSetting,
     /// Its document, at most [`MAX_SETTING_BYTES`] long. `None` removes the setting.
     pub document: Option<String>,
+    /// The revision that the bucket's policy must have; 0 if there must be none. Otherwise the bucket has changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_policy: Option<u64>,
+}
+
+impl SetBucketSetting {
+    /// The feature level from which every server heeds `if_policy`.
+    pub const CONDITION_LEVEL: u32 = 10;
 }
 
 /// Documents may be classified, so they are never printed.

@@ -47,6 +47,7 @@ pub(super) fn set_setting() -> SetBucketSetting {
         bucket: BucketId::new(1),
         kind: BucketSetting::Policy,
         document: Some("{}".into()),
+        if_policy: None,
     }
 }
 

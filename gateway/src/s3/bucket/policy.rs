@@ -7,9 +7,13 @@ use crate::auth::action::GET_BUCKET_POLICY_STATUS;
 use crate::s3::call::Call;
 use crate::s3::gate::{Access, Permit, Whole};
 use crate::s3::protocol::document::{Document, write_document};
-use crate::s3::protocol::response::{Response, XML, typed};
+use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::response::{Response, XML, no_content, typed};
+use client::BucketError;
+use messages::metadata::{BucketSetting, MetadataError, SetBucketSetting};
 use policy::{Policy, PolicyKind};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use serde_json::Value;
 use types::acl::Acl;
 use types::text::decode_text;
 
@@ -64,6 +68,64 @@ pub(super) async fn check(permit: &Permit<Whole>, text: &str) -> S3Result<()> {
         ));
     }
     Ok(())
+}
+
+/// Of its text, because a revision would tell how much happens at other labels.
+pub(super) fn etag(text: &str) -> String {
+    hex::encode(&types::sha256::of(text.as_bytes())[..16])
+}
+
+pub(super) fn is_conditional(call: &Call) -> bool {
+    let headers = call.request.headers();
+    headers.contains_key("if-match") || headers.contains_key("if-none-match")
+}
+
+/// Stores or removes the policy, if the request's conditions hold. S3 has none for policies.
+pub(super) async fn replace(
+    call: &Call,
+    permit: &Permit<Whole>,
+    new: Option<String>,
+) -> S3Result<Response> {
+    let level = SetBucketSetting::CONDITION_LEVEL;
+    if !permit.has_feature_level(level).await? {
+        return Err(BucketError::Refused(MetadataError::LevelTooLow(level)).to_s3());
+    }
+    let changed = || {
+        s3_error!(
+            PreconditionFailed,
+            "The bucket's policy has changed since it was read."
+        )
+    };
+    let old = permit
+        .stored_setting(BucketSetting::Policy)
+        .await
+        .map_err(ToS3::to_s3)?;
+    let tag = old.as_deref().map(etag);
+    let names = |it: &str| {
+        tag.as_ref()
+            .is_some_and(|tag| it == "*" || it.trim_matches('"') == tag)
+    };
+    for (header, wanted) in [("if-match", true), ("if-none-match", false)] {
+        let is_named = call.request.header_list(header)?.into_iter().any(names);
+        if call.request.headers().contains_key(header) && is_named != wanted {
+            return Err(changed());
+        }
+    }
+    let before = old.as_deref().and_then(denials);
+    let keeps_author = before.is_some() && before == new.as_deref().and_then(denials);
+    match permit.replace_policy(new, keeps_author).await {
+        Err(BucketError::Refused(MetadataError::BucketChanged)) => Err(changed()),
+        done => done.map(|()| no_content()).map_err(ToS3::to_s3),
+    }
+}
+
+/// What a policy's author matters for. The version decides what variables mean.
+fn denials(text: &str) -> Option<(Value, Vec<Value>)> {
+    let policy: Value = serde_json::from_str(text).ok()?;
+    let all = &policy["Statement"];
+    let mut statements = all.as_array().cloned().unwrap_or_else(|| vec![all.clone()]);
+    statements.retain(|it| it["Effect"] != "Allow");
+    Some((policy["Version"].clone(), statements))
 }
 
 /// GetBucketPolicyStatus.

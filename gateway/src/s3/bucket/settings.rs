@@ -118,7 +118,10 @@ impl Setting {
         match (self.deleted.filter(|_| is_deleted), self.kind().zip(stored)) {
             (Some(deleted), _) => deleted.answer(false),
             (None, None) => self.unset.answer(call.request.query.has("id")),
-            (None, Some((BucketSetting::Policy, text))) => Ok(typed("application/json", text)),
+            (None, Some((BucketSetting::Policy, text))) => {
+                let etag = format!("\"{}\"", policy::etag(&text));
+                Ok(typed("application/json", text).with("etag", Some(etag)))
+            }
             (None, Some((BucketSetting::Lifecycle, rules))) => {
                 Ok(of_lifecycle(typed(XML, lifecycle::document(&rules)?)))
             }
@@ -147,6 +150,9 @@ impl Setting {
             BucketSetting::Ownership => check_ownership(&permit, &checked).await?,
             _ => {}
         }
+        if kind == BucketSetting::Policy && policy::is_conditional(call) {
+            return policy::replace(call, &permit, Some(checked)).await;
+        }
         permit
             .set_setting(kind, Some(checked))
             .await
@@ -160,6 +166,9 @@ impl Setting {
 
     pub(crate) async fn delete(&self, call: &Call) -> S3Result<Response> {
         let permit = call.permit(Access::new(self.actions[2], Whole)).await?;
+        if self.kind() == Some(BucketSetting::Policy) && policy::is_conditional(call) {
+            return policy::replace(call, &permit, None).await;
+        }
         match self.unset {
             UnsetAnswer::Several(_) => self.unset.answer(true),
             _ => self.remove(&permit).await.map(|()| no_content()),

@@ -47,13 +47,29 @@ impl Permit<Whole> {
     ) -> Result<(), BucketError> {
         // First, so that no policy ever shuts out its own author.
         if kind == BucketSetting::Policy && document.is_some() {
-            self.note_policy_author().await?;
+            self.note_policy_author(None).await?;
         }
-        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document))
+        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document, None))
             .await
     }
 
-    async fn note_policy_author(&self) -> Result<(), BucketError> {
+    /// Replaces the policy that this access was decided with, and no other.
+    pub(crate) async fn replace_policy(
+        &self,
+        document: Option<String>,
+        keeps_author: bool,
+    ) -> Result<(), BucketError> {
+        let seen = Some(self.bucket().policy_revision());
+        if document.is_some() && !keeps_author {
+            self.note_policy_author(seen).await?;
+        }
+        self.write(|client, bucket| {
+            client.set_bucket_setting(bucket, BucketSetting::Policy, document, seen)
+        })
+        .await
+    }
+
+    async fn note_policy_author(&self, if_policy: Option<u64>) -> Result<(), BucketError> {
         let (kind, author) = (BucketSetting::PolicyAuthor, self.requester().person());
         let matters = author.is_some() || self.bucket().setting(kind).is_some();
         if !matters
@@ -65,7 +81,7 @@ impl Permit<Whole> {
         {
             return Ok(());
         }
-        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, author))
+        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, author, if_policy))
             .await
     }
 

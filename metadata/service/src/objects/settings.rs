@@ -21,6 +21,11 @@ impl Objects {
         self.core
             .require_level(request.kind.feature_level())
             .await?;
+        if request.if_policy.is_some() {
+            self.core
+                .require_level(SetBucketSetting::CONDITION_LEVEL)
+                .await?;
+        }
         self.seal_and_set_setting(request).await
     }
 
@@ -37,6 +42,7 @@ impl Objects {
             kind: request.kind,
             kek_version: row.kek_version,
             sealed: request.document.map(seal),
+            if_policy: request.if_policy,
         };
         let command = Command::Namespace(NamespaceCommand::SetBucketSetting(set));
         self.core.propose(command).await.map(drop)

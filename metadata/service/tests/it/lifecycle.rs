@@ -85,6 +85,7 @@ impl Trial {
             kind: BucketSetting::Lifecycle,
             kek_version: 1,
             sealed: Some(Bytes::from_static(b"sealed rules")),
+            if_policy: None,
         };
         let set = self.apply(NamespaceCommand::SetBucketSetting(set));
         assert_eq!(set, Reply::Done);
@@ -560,6 +561,7 @@ async fn a_leader_carries_out_sealed_rules() {
         bucket: gateway.bucket.id,
         kind: BucketSetting::Lifecycle,
         document: Some(LifecycleRules(vec![tagged]).encode()),
+        if_policy: None,
     };
     gateway.server.set_bucket_setting(set).await.unwrap();
     let machine = &gateway.server.memory_log().0;
@@ -626,6 +628,7 @@ async fn buckets_are_walked_side_by_side() {
             bucket,
             kind: BucketSetting::Lifecycle,
             document: Some(LifecycleRules(vec![days("", 1)]).encode()),
+            if_policy: None,
         };
         gateway.server.set_bucket_setting(set).await.unwrap();
     }

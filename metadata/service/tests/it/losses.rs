@@ -94,6 +94,7 @@ fn set_policy(world: &mut World) {
         kind: BucketSetting::Policy,
         kek_version: 1,
         sealed: Some(SEALED),
+        if_policy: None,
     };
     succeeds(world, NamespaceCommand::SetBucketSetting(set));
 }

@@ -18,6 +18,7 @@ impl Gateway {
             bucket: self.bucket.id,
             kind,
             document,
+            if_policy: None,
         };
         let answer = self.server.set_bucket_setting(set.clone()).await;
         let again = self.server.set_bucket_setting(set).await;

@@ -380,6 +380,9 @@ pub struct SetBucketSetting {
     pub kek_version: u32,
     /// Its document, sealed for the bucket and the kind. `None` removes the setting.
     pub sealed: Option<Bytes>,
+    /// The revision that the bucket's policy must have; 0 if there must be none. Otherwise the bucket has changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_policy: Option<u64>,
 }
 
 /// Replaces the attributes of a version.

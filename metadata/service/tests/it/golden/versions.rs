@@ -46,6 +46,7 @@ fn setting() -> SetBucketSetting {
         kind: BucketSetting::Policy,
         kek_version: 1,
         sealed: Some(Bytes::from_static(b"sealed policy")),
+        if_policy: None,
     }
 }
 

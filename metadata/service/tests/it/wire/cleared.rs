@@ -198,6 +198,7 @@ async fn all_about(
         bucket,
         kind: BucketSetting::Policy,
         document: None,
+        if_policy: None,
     };
     let tag_version = SetTags {
         request: request(7),

@@ -4,7 +4,7 @@ use super::blobs::writable_bucket;
 use super::next_revision;
 use crate::apply::{ApplyResult, level_checks};
 use crate::command::SetBucketSetting;
-use crate::reply::Reply;
+use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{BUCKET_SETTINGS, BUCKETS, CLOCK, LIFECYCLES, LifecycleRow};
@@ -14,6 +14,12 @@ use types::id::BucketId;
 pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyResult {
     level_checks::require_namespace_level(txn, set.kind.feature_level())?;
     let mut row = writable_bucket(txn, set.bucket, set.kek_version)?;
+    if set
+        .if_policy
+        .is_some_and(|it| it != row.bucket.policy_revision())
+    {
+        return Err(Refusal::BucketChanged.into());
+    }
     let revision = next_revision(txn)?;
     let row_key = (set.bucket, set.kind.number());
     if row.bucket.setting(set.kind).is_some() {
