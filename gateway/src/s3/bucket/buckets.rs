@@ -98,6 +98,7 @@ pub(crate) async fn head(call: &Call) -> S3Result<Response> {
     let profile = format!("{profile} {} {}", profile.class(), profile.cut());
     Ok(ok()
         .with("x-amz-bucket-region", Some(call.gate.region()))
+        .with("x-strongroom-label-numbers", Some(&permit.bucket().label))
         .with("x-strongroom-profile", Some(profile.as_str())))
 }
 
