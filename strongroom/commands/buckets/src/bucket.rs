@@ -13,7 +13,6 @@ use client::RemoteMetadata;
 use host::duration::{exact_duration, parse_duration};
 use host::stdout::write_line;
 use messages::Sites;
-use messages::accounts::User;
 use messages::metadata::{Bucket, BucketTransfers, Dataset, MetadataError};
 use messages::recoding::BucketSpace;
 use messages::usage::{
@@ -201,7 +200,7 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
 
 async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
     let buckets = servers.bucket_usages(None).await?;
-    let (owners, names) = (OwnerNames(servers.users().await?), names_at(servers).await?);
+    let (owners, names) = (OwnerNames::ask(servers).await?, names_at(servers).await?);
     if json {
         return write_json_with_names(&owners.to_json(&buckets), &names);
     }
@@ -238,7 +237,7 @@ async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
 
 async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result<()> {
     let buckets = buckets_named(servers, name).await?;
-    let (owners, names) = (OwnerNames(servers.users().await?), names_at(servers).await?);
+    let (owners, names) = (OwnerNames::ask(servers).await?, names_at(servers).await?);
     let (mut values, mut tables) = (owners.to_json(&buckets), Vec::new());
     for (value, of) in values.iter_mut().zip(&buckets) {
         let versions = servers.datasets(of.bucket.id).await?;
@@ -297,14 +296,28 @@ fn version_text(version: &Dataset) -> String {
     )
 }
 
-/// The names of users: a bucket has only the id of its owner.
-struct OwnerNames(Vec<User>);
+/// The names of users and roles by their ids: a bucket has only the id of its owner.
+struct OwnerNames(std::collections::HashMap<String, String>);
 
 impl OwnerNames {
+    async fn ask(servers: &RemoteMetadata) -> Result<Self> {
+        let users = servers
+            .users()
+            .await?
+            .into_iter()
+            .map(|it| (it.id, it.name));
+        // Only operators may list roles.
+        let roles = servers.roles(None).await.into_iter().flatten();
+        Ok(Self(
+            users
+                .chain(roles.map(|it| (it.id, format!("role/{}", it.name))))
+                .collect(),
+        ))
+    }
+
     /// The owner's name, or the id if it is unknown.
     fn name<'a>(&'a self, bucket: &'a Bucket) -> &'a str {
-        let owner = self.0.iter().find(|user| user.id == bucket.owner);
-        owner.map_or(&bucket.owner, |user| &user.name)
+        self.0.get(&bucket.owner).unwrap_or(&bucket.owner)
     }
 
     /// The buckets for programs.
