@@ -21,6 +21,7 @@ pub mod terminal;
 
 pub mod accounts;
 pub mod background_task;
+pub mod capture;
 pub mod config_file;
 pub mod connection_file;
 pub mod date;

@@ -16,7 +16,7 @@
 #[macro_export]
 macro_rules! eprintln {
     ($($message:tt)+) => {
-        ::std::eprintln!("{}", $crate::terminal::printable_lines(&::std::format!($($message)+)))
+        $crate::capture::note(&$crate::terminal::printable_lines(&::std::format!($($message)+)))
     };
 }
 

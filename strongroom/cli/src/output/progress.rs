@@ -2,6 +2,7 @@
 //! go to standard error; standard output has only the result.
 
 use anyhow::{Context, Result};
+use host::capture::{Output, offer};
 use indicatif::{HumanBytes, HumanDuration, ProgressBar, ProgressStyle};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
@@ -51,7 +52,8 @@ pub fn follow_progress<T>(
             bar.finish_and_clear();
             return Ok(outcome);
         }
-        if step.all > 0 {
+        let (done, all) = (step.done, step.all);
+        if all > 0 && offer(Output::Progress { done, all }).is_none() {
             let first = *before.get_or_insert(step.done);
             let since = began.elapsed().as_secs_f64();
             let measured = step.done.saturating_sub(first) as f64 / since.max(0.001);

@@ -2,7 +2,7 @@
 
 mod copies;
 mod list;
-mod list_file;
+pub mod list_file;
 mod plans;
 mod receipt;
 pub mod records;

@@ -1,7 +1,7 @@
 //! `strongroom audit`: proves that the audit trails of the metadata servers are whole, and answers who did what.
 
 mod checkpoints;
-mod owner_report;
+pub mod owner_report;
 mod reader;
 mod related;
 mod report;

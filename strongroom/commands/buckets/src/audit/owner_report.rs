@@ -7,15 +7,22 @@ use messages::trail::{
 };
 use reqwest::Method;
 
+/// An operator's report asks for the transfers itself, so that does not count.
+pub fn is_read(row: &AuditRow) -> bool {
+    row.access == AuditRow::READ && row.operation != "bucket_transfers"
+}
+
 /// Asks for all pages. Returns the rows in the order of their times, and what is not covered.
-pub(super) fn ask_gateway(filter: &AuditFilter) -> Result<(Vec<AuditRow>, Vec<GapRow>)> {
+pub fn ask_gateway(
+    client: &S3Client,
+    filter: &AuditFilter,
+) -> Result<(Vec<AuditRow>, Vec<GapRow>)> {
     // Of `corpus` and `corpus--v3`, the version is the narrower one.
     let bucket = filter.buckets.iter().max_by_key(|name| name.len());
     let bucket = bucket.context(
         "an access key gets the report on one bucket: name it with --dataset or --object",
     )?;
     let (since, until) = (shown_time(filter.since), filter.until.map(shown_time));
-    let client = S3Client::from_environment()?;
     let (mut rows, mut gaps, mut after) = (Vec::new(), Vec::new(), None::<String>);
     loop {
         let query = [

@@ -1,12 +1,13 @@
 //! Who did what: selects records and prints them as a table, JSON or CSV.
 
 use super::checkpoints::Checkpoints;
-use super::owner_report::ask_gateway;
+use super::owner_report::{ask_gateway, is_read};
 use super::reader::{Purpose, read_trails};
 use super::related;
 use anyhow::{Context, Result, ensure};
 use cli::client::cluster::Cluster;
 use cli::client::label_names::names_at;
+use cli::client::s3_client::S3Client;
 use cli::output::csv_text::csv_line;
 use cli::output::display::{size, table};
 use cli::output::json_text::write_json;
@@ -61,7 +62,7 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
             !arguments.full,
             "--full needs the certificate of an operator or an auditor; name its connection file with --cluster"
         );
-        let (rows, gaps) = ask_gateway(&filter)?;
+        let (rows, gaps) = ask_gateway(&S3Client::from_environment()?, &filter)?;
         print(cluster, arguments, rows, &gaps)?;
         eprintln!(
             "this report has only requests whose label your access key dominates, and no commands of operators. The \
@@ -176,8 +177,7 @@ fn print(
     gaps: &[GapRow],
 ) -> Result<()> {
     if arguments.reads {
-        // The report itself asks for the transfers.
-        rows.retain(|row| row.access == AuditRow::READ && row.operation != "bucket_transfers");
+        rows.retain(is_read);
     }
     if cluster.json {
         write_json(&rows)?;

@@ -6,7 +6,6 @@ use super::targets::{BucketArg, ObjectArg};
 use super::versions::{check_member, chosen, in_place_of_nothing};
 use crate::whereabouts::search;
 use anyhow::{Context, Result, bail, ensure};
-use cli::client::label_names::{composed, decomposed};
 use cli::output::display::table;
 use client::RemoteMetadata;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -356,14 +355,7 @@ async fn resolve(
     }
     check_member(asked)?;
     let trimmed = key.as_str().trim();
-    let mut forms = vec![
-        key.as_str().to_owned(),
-        trimmed.to_owned(),
-        composed(trimmed),
-        decomposed(trimmed),
-    ];
-    forms.dedup();
-    for key in forms
+    for key in list_file::forms(key.as_str())
         .into_iter()
         .filter_map(|it| ObjectKey::try_from(it).ok())
     {

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use cli::arguments::csv_rows::{SEPARATORS, records};
+use cli::client::label_names::{composed, decomposed};
 use messages::takedown::ListedSum;
 
 const MAX_LINES: usize = 100_000;
@@ -33,14 +34,14 @@ const SUM_HEADINGS: [&str; 8] = [
 ];
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Line {
-    pub(super) number: usize,
-    pub(super) bucket: Option<String>,
-    pub(super) names: Names,
+pub struct Line {
+    pub number: usize,
+    pub bucket: Option<String>,
+    pub names: Names,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Names {
+pub enum Names {
     /// With its blanks, since a key may end with one.
     Key(String, Option<String>),
     /// With the key that stands beside them, or that a lone sum might be.
@@ -58,7 +59,7 @@ struct Columns {
     has_others: bool,
 }
 
-pub(super) fn parse(text: &str) -> Result<Vec<Line>> {
+pub fn parse(text: &str) -> Result<Vec<Line>> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let filled = || {
         (1..).zip(text.lines()).filter(|(_, line)| {
@@ -122,6 +123,19 @@ pub(super) fn parse(text: &str) -> Result<Vec<Line>> {
     }
     ensure!(!lines.is_empty(), "it names nothing");
     Ok(lines)
+}
+
+/// The keys that a line may mean, the most likely first.
+pub fn forms(key: &str) -> Vec<String> {
+    let trimmed = key.trim();
+    let mut forms = vec![
+        key.to_owned(),
+        trimmed.to_owned(),
+        composed(trimmed),
+        decomposed(trimmed),
+    ];
+    forms.dedup();
+    forms
 }
 
 impl Columns {
