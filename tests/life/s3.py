@@ -91,7 +91,10 @@ class S3:
     def _once(self, operation: str, parameters: dict[str, Any]) -> Response:
         try:
             if operation == "list_dataset_versions":
-                return self._list_dataset_versions(parameters["Bucket"])
+                return self._beyond_s3("GET", f"{parameters['Bucket']}?dataset=")
+            if operation == "put_policy_if":
+                path = f"{parameters['Bucket']}?policy="
+                return self._beyond_s3("PUT", path, parameters["Policy"], **parameters["If"])
             fields = getattr(self.client, operation)(**parameters)
             if "Body" in fields:
                 fields["Body"] = fields["Body"].read()
@@ -102,9 +105,9 @@ class S3:
         except (BotoCoreError, urllib3.exceptions.HTTPError) as error:
             return Response(NO_ANSWER, type(error).__name__)
 
-    def _list_dataset_versions(self, bucket: str) -> Response:
-        request = AWSRequest("GET", f"{self.url}/{bucket}?dataset=")
+    def _beyond_s3(self, method: str, path: str, body: str = "", **headers: str) -> Response:
+        request = AWSRequest(method, f"{self.url}/{path}", headers, body.encode())
         self.signer.add_auth(request)
-        answer = self.pool.request("GET", request.url, headers=dict(request.headers))
+        answer = self.pool.request(method, request.url, body=body, headers=dict(request.headers))
         fields = json.loads(answer.data) if answer.status == 200 else {}
         return Response(answer.status, fields=fields)

@@ -29,6 +29,10 @@ def share(life: Life, bucket: Bucket, is_shared: bool) -> None:
         "Resource": [f"arn:aws:s3:::{bucket.name}{below}" for below in ("", "/*")],
     }
     policy = json.dumps({"Version": "2012-10-17", "Statement": statement})
+    # The condition of a colleague who has read another policy.
+    stale = life.s3(bucket, "put_policy_if", Policy=policy, If={"If-Match": '"0"'})
+    if stale.ok:
+        life.report(Promise.TRUE, "a condition protects a policy", f"{bucket.name}: {stale}")
     if is_shared:
         clear(life.s3(bucket, "put_bucket_policy", Policy=policy))
     else:

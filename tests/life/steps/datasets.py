@@ -175,7 +175,9 @@ def import_empty_folder(life: Life, name: str) -> None:
     for expected in ("valid/", "valid/sample"):
         accepted(site.run(line))
         at = {"Bucket": PROBES, "Prefix": f"{folder}/"}
-        page = life.must(name, site.s3("steward0").call("list_objects_v2", PATIENCE, **at), "a list")
+        page = life.must(
+            name, site.s3("steward0").call("list_objects_v2", PATIENCE, **at), "a list"
+        )
         keys = [it["Key"] for it in page.fields.get("Contents", ())]
         if keys != [f"{folder}/{expected}"]:
             life.report(Promise.TRUE, "an import equals its folder", f"{folder} has {keys}")
