@@ -93,7 +93,7 @@ enum Command {
     Events(cluster_commands::state::events::Options),
     /// Show what the servers do in the background, what that waits for, and what fails
     Jobs(cluster_commands::state::jobs::Options),
-    /// Show the cluster in a browser on this machine
+    /// Show your data sets in a browser; with an operator's certificate, the cluster
     Console(console::Options),
     /// Show the metrics of a server, as Prometheus reads them
     Metrics(cluster_commands::state::metrics::Options),

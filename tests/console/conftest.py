@@ -44,7 +44,7 @@ def running_console(**variables):
             process.terminate()
 
 
-@pytest.fixture(scope="session", autouse=True)
+@pytest.fixture(scope="session")
 def objects(tmp_path_factory):
     """A bucket with a data set version."""
     s3 = boto3.client("s3", endpoint_url=os.environ["STRONGROOM_S3"])
@@ -58,12 +58,16 @@ def objects(tmp_path_factory):
 
 
 @pytest.fixture(scope="session")
-def browser():
+def launch_options():
+    # As root, as in a container, Chromium runs only without its sandbox.
+    options = ["--no-sandbox"] if os.geteuid() == 0 else []
+    return {"executable_path": os.environ["CHROMIUM"], "args": options}
+
+
+@pytest.fixture(scope="session")
+def browser(launch_options):
     with sync_playwright() as playwright:
-        # As root, as in a container, Chromium runs only without its sandbox.
-        options = ["--no-sandbox"] if os.geteuid() == 0 else []
-        program = os.environ["CHROMIUM"]
-        browser = playwright.chromium.launch(executable_path=program, args=options)
+        browser = playwright.chromium.launch(**launch_options)
         yield browser
         browser.close()
 

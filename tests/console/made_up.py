@@ -177,6 +177,15 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
         "bucket stat": [made[0] | about],
         "user ls": [{"name": name, "created": now} for name in PEOPLE],
         "user group ls": [{"name": "research", "members": PEOPLE[:3]}],
+        "directory ls": [
+            {
+                "name": "corp",
+                "rules": [{"role": "analyst", "label_text": "level 2"}],
+                "missing_roles": [],
+                "untrusting_roles": ["analyst"],
+                "changed": 0,
+            }
+        ],
         "key ls": [
             {
                 "id": f"SRSBJIWXDT7J3D4KD{at:03}",

@@ -9,6 +9,8 @@ import pytest
 from conftest import CARD, running_console, strongroom
 from playwright.sync_api import expect
 
+pytestmark = pytest.mark.usefixtures("objects")
+
 PAGES = ["Overview", "Disks", "Work", "Servers", "Performance", "Traffic", "Buckets", "Access"]
 PAGES += ["Events"]
 MARKUP = "<img src=x onerror=\"document.title='run'\"><b>bold</b>"

@@ -75,6 +75,13 @@ pub(crate) fn test(
         .env("STRONGROOM", strongroom_tests::program()?)
         .env("STRONGROOM_CLUSTER", home.join("profile.toml"))
         .env("CHROMIUM", chromium)
+        .env("PYTHONPATH", workspace.root().join("tests"))
+        .env(
+            "AXE",
+            workspace
+                .target()
+                .join("console/node_modules/axe-core/axe.min.js"),
+        )
         .env("PICTURES", workspace.target().join("console/pictures"))
         .arg(workspace.root().join(TESTS));
     report.tests("console", python::quietly(&mut tests))

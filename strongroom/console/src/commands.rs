@@ -27,6 +27,7 @@ const READS: &[&str] = &[
     "user ls",
     "user group ls",
     "key ls",
+    "directory ls",
     "kms-key ls",
     "label ls",
     "server ls",

@@ -13,10 +13,12 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files![
     "actions.js",
+    "calls.js",
     "chart.js",
     "cluster.js",
     "dom.js",
     "format.js",
+    "forms.js",
     "health.js",
     "icon.svg",
     "index.html",
@@ -30,24 +32,33 @@ const FILES: &[(&str, &str)] = files![
     "pages/overview.js",
     "pages/performance.js",
     "pages/servers.js",
+    "pages/takedown.js",
     "pages/traffic.js",
     "pages/version.js",
     "pages/work.js",
+    "receipt.js",
     "state.js",
+    "steward.html",
+    "steward/compare.js",
+    "steward/delivery.js",
+    "steward/inside.js",
+    "steward/main.js",
+    "steward/places.js",
+    "steward/preview.js",
+    "steward/readers.js",
+    "steward/sets.js",
+    "steward/share.js",
+    "steward/takedown.js",
+    "steward/watch.js",
     "style.css",
     "ui.js",
 ];
-
-/// The page, which loads the others.
-pub(super) async fn index() -> Response {
-    find("index.html")
-}
 
 pub(super) async fn file(Path(path): Path<String>) -> Response {
     find(&path)
 }
 
-fn find(path: &str) -> Response {
+pub(super) fn find(path: &str) -> Response {
     let Some((name, text)) = FILES.iter().find(|(name, _)| *name == path) else {
         return StatusCode::NOT_FOUND.into_response();
     };
@@ -69,13 +80,13 @@ mod tests {
     fn no_file_is_forgotten() {
         let web = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/web");
         let mut there = Vec::new();
-        for folder in ["", "pages/"] {
+        for folder in ["", "pages/", "steward/"] {
             for file in std::fs::read_dir(web.join(folder)).unwrap() {
                 let name = file.unwrap().file_name().into_string().unwrap();
                 there.push(format!("{folder}{name}"));
             }
         }
-        there.retain(|name| name != "pages");
+        there.retain(|name| name.contains('.'));
         there.sort();
         let carried: Vec<&str> = FILES.iter().map(|(name, _)| *name).collect();
         assert_eq!(carried, there);

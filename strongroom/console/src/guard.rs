@@ -24,8 +24,8 @@ const OPEN: &str = "/open/";
 const HEADERS: [(HeaderName, &str); 7] = [
     (
         header::CONTENT_SECURITY_POLICY,
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-         base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; media-src blob:; \
+         connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
          require-trusted-types-for 'script'; trusted-types 'none'",
     ),
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -44,36 +44,46 @@ const HEADERS: [(HeaderName, &str); 7] = [
 
 /// What a request must have.
 pub(super) struct Guard {
-    /// Address and port, as in `Host`.
-    address: String,
+    /// As in `Host`: on this machine, and at the other end of a tunnel. There the name is its own, because a cookie of
+    /// `localhost` would go to every port.
+    addresses: [String; 2],
     secret: String,
     cookie: String,
     opened: AtomicBool,
 }
 
 impl Guard {
-    pub(super) fn new(address: SocketAddr, secret: String, cookie: String) -> Self {
+    pub(super) fn new(address: SocketAddr, far_name: &str, secret: String, cookie: String) -> Self {
         Self {
-            address: address.to_string(),
+            addresses: [
+                address.to_string(),
+                format!("{far_name}.localhost:{}", address.port()),
+            ],
             secret,
             cookie,
             opened: AtomicBool::new(false),
         }
     }
 
-    /// The link that lets a browser in, once.
-    pub(super) fn link(&self) -> String {
-        format!("http://{}{OPEN}{}", self.address, self.secret)
+    /// One of these lets a browser in, once.
+    pub(super) fn links(&self) -> [String; 2] {
+        self.addresses
+            .each_ref()
+            .map(|it| format!("http://{it}{OPEN}{}", self.secret))
     }
 
     fn refusal(&self, method: &Method, path: &str, headers: &HeaderMap) -> Option<&'static str> {
         let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-        if text(header::HOST) != Some(&self.address) {
+        let Some(address) = self
+            .addresses
+            .iter()
+            .find(|it| text(header::HOST) == Some(it))
+        else {
             return Some("The console has another address.");
-        }
+        };
         let opens = path.starts_with(OPEN);
         let origin = headers.get(header::ORIGIN);
-        let own = format!("http://{}", self.address);
+        let own = format!("http://{address}");
         let foreign = match origin {
             Some(origin) => origin.as_bytes() != own.as_bytes(),
             // Browsers send it with every request that changes something.
@@ -161,7 +171,7 @@ mod tests {
     }
 
     fn guard() -> Guard {
-        Guard::new(OWN.parse().unwrap(), "s".repeat(64), "c".repeat(64))
+        Guard::new(OWN.parse().unwrap(), "far", "s".repeat(64), "c".repeat(64))
     }
 
     /// Only the console's own pages, in the browser that has opened the link, are answered.
@@ -192,6 +202,8 @@ mod tests {
             ("host", Some("rebound.example:4000")),
             ("host", Some("127.0.0.1:4000")),
             ("host", Some("127.1.2.3")),
+            ("host", Some("localhost:4000")),
+            ("origin", Some("http://far.localhost:4000")),
             ("origin", Some("http://example.org")),
             ("origin", Some("null")),
             ("origin", Some("http://127.1.2.3:4001")),

@@ -1,18 +1,19 @@
-//! `strongroom console`: the cluster in a browser on the operator's own machine.
+//! `strongroom console`: the cluster and its data sets in a browser, served by the user's own machine.
 //!
 //! ```text
 //! browser --http, loopback--> guard --> files     what the pages consist of, in web/
-//!                                  `--> commands  `strongroom status --json` and others: the only way to the cluster
+//!                                  |--> commands  the operators' pages: `strongroom status --json` and others, as processes
+//!                                  `--> calls/    all that has names of objects: in this process, so in no command line
 //! ```
 //!
-//! The console can do what the operator's commands can, since it runs them, with the operator's certificate. So the
-//! servers need no further port, and a page shows what the command shows that it names. There is no build step: the
-//! program carries the files of `web/` as they are.
+//! The console can do what its user's commands can, with the same certificate or access key. So the servers need no
+//! further port, and no key reaches the browser. There is no build step: the program carries the files of `web/` as they are.
 
 // For its `eprintln!`, which escapes what could steer a terminal.
 #[macro_use]
 extern crate host;
 
+mod calls;
 mod commands;
 mod files;
 mod guard;
@@ -27,11 +28,12 @@ use guard::Guard;
 use host::files::{FileAccess, write};
 use host::shutdown_signal::ShutdownSignal;
 use host::stdout::write_line;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
 use tokio::net::TcpListener;
+use types::server_names::shell_word;
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -48,8 +50,12 @@ pub fn run(options: &Options) -> Result<()> {
         !options.cluster.json,
         "the console prints no JSON; leave out --json"
     );
-    // A missing connection file is an error here, not on every page.
-    options.cluster.connection_file()?;
+    // Missing settings are an error here, not on every page.
+    if options.cluster.is_named() {
+        options.cluster.connection_file()?;
+    } else {
+        calls::s3().context("the console needs your AWS settings or login, or an operator's connection file with --cluster")?;
+    }
     host::runtime::block_on(serve(options))
 }
 
@@ -59,31 +65,55 @@ async fn serve(options: &Options) -> Result<()> {
         .await
         .context("opening a local port")?;
     let address = listener.local_addr()?;
-    let guard = Arc::new(Guard::new(address, random_text()?, random_text()?));
-    let link = guard.link();
+    let guard = Arc::new(Guard::new(
+        address,
+        &random_text()?[..16],
+        random_text()?,
+        random_text()?,
+    ));
+    let [link, far_link] = guard.links();
     write_line(&format!("console  {link}"))?;
     write_line("The link works once. Stop with Ctrl-C")?;
+    write_line(&format!(
+        "\nFor a browser on another machine, run there:\n  {}\nand open\n  {far_link}",
+        tunnel(address)
+    ))?;
     // It is deleted when the console stops.
     let _pointer = match options.no_browser {
         true => None,
         false => Some(open_browser(&link)?),
     };
-    let commands = Arc::new(Commands::new(options.cluster.file()));
-    let served = axum::serve(listener, router(guard, commands)).into_future();
+    let served = axum::serve(listener, router(guard, &options.cluster)).into_future();
     tokio::select! {
         served = served => served.context("serving the console"),
         () = signal.received() => Ok(()),
     }
 }
 
-fn router(guard: Arc<Guard>, commands: Arc<Commands>) -> Router {
-    Router::new()
-        .route("/command", get(commands::read).post(commands::change))
-        .with_state(commands)
-        .route("/", get(files::index))
+fn router(guard: Arc<Guard>, cluster: &Cluster) -> Router {
+    let router = match cluster.is_named() {
+        true => Router::new()
+            .route("/command", get(commands::read).post(commands::change))
+            .with_state(Arc::new(Commands::new(cluster.file())))
+            .route("/", get(async || files::find("index.html"))),
+        false => Router::new().route("/", get(async || files::find("steward.html"))),
+    };
+    router
+        .merge(calls::router(cluster))
         .route("/{*path}", get(files::file))
         .fallback(|| async { StatusCode::NOT_FOUND })
         .layer(middleware::from_fn_with_state(guard, guard::check))
+}
+
+/// If another program has the port over there, it would get the link. So ssh must end then.
+fn tunnel(address: SocketAddr) -> String {
+    let user = std::env::var("USER").map_or(String::new(), |it| it + "@");
+    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    let login = shell_word(&(user + machine.as_deref().map_or("HOST", str::trim)));
+    format!(
+        "ssh -N -o ExitOnForwardFailure=yes -L {}:{address} {login}",
+        address.port()
+    )
 }
 
 /// An address of this machine that no other server uses. Browsers send a cookie to every port of the address that has

@@ -6,11 +6,14 @@
 /// What a spreadsheet takes for the beginning of a formula, also in the wide forms of East Asian keyboards.
 const FORMULA_STARTS: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠'];
 
+pub fn is_formula(field: &str) -> bool {
+    field.trim_start_matches(' ').starts_with(FORMULA_STARTS)
+}
+
 /// One line, without its end (RFC 4180). A field that a spreadsheet would calculate begins with an apostrophe.
 pub fn csv_line<'f>(fields: impl IntoIterator<Item = &'f str>) -> String {
     let fields = fields.into_iter().map(|field| {
-        let starts = field.trim_start_matches(' ').starts_with(FORMULA_STARTS);
-        let text = match starts {
+        let text = match is_formula(field) {
             true => format!("'{field}"),
             false => field.to_owned(),
         };

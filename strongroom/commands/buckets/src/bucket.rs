@@ -306,7 +306,7 @@ impl OwnerNames {
             .await?
             .into_iter()
             .map(|it| (it.id, it.name));
-        // Only operators may list roles.
+        // Early builds know no roles.
         let roles = servers.roles(None).await.into_iter().flatten();
         Ok(Self(
             users

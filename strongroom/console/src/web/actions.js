@@ -7,7 +7,7 @@ import { command, icon, notice } from './ui.js'
 import { domains, isServing, profileDisks } from './health.js'
 
 /** Asks whether to run a command. `effects` are sentences, or `[level, sentence]` where something speaks against it. */
-function confirm({ title, effects, run, argument, confirm, done }) {
+export function confirm({ title, effects, run, argument, confirm, done, act = () => change(run, argument) }) {
   const dialog = document.getElementById('dialog')
   const text = `strongroom ${run}${argument === undefined ? '' : ` ${argument}`}`
   const failed = h('p', { role: 'alert', class: 'failed' })
@@ -17,7 +17,7 @@ function confirm({ title, effects, run, argument, confirm, done }) {
     button.disabled = true
     failed.textContent = ''
     try {
-      await change(run, argument)
+      await act()
       dialog.close()
       notice(done)
     } catch (error) {

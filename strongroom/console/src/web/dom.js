@@ -22,7 +22,8 @@ export const h = (tag, properties, ...children) => build(document.createElement(
 /** An element of a drawing. */
 export const svg = (tag, properties, ...children) => build(document.createElementNS(SVG, tag), properties, children)
 
-const HANDLERS = ['onclick', 'oninput', 'onchange', 'onsubmit', 'onpointermove', 'onpointerleave', 'onkeydown']
+const EVENTS = 'click input change submit pointermove pointerleave keydown error dragover drop'
+const HANDLERS = EVENTS.split(' ').map((name) => `on${name}`)
 
 function updateElement(old, next) {
   for (const { name } of [...old.attributes]) {
@@ -33,6 +34,9 @@ function updateElement(old, next) {
     if (name !== 'style' && old.getAttribute(name) !== value) old.setAttribute(name, value)
   }
   if (old.style.cssText !== next.style.cssText) old.style.cssText = next.style.cssText
+  // After somebody has typed, the attribute has no effect.
+  if (old.type === 'text' && old.value !== next.value) old.value = next.value
+  if (old.type === 'checkbox') old.checked = next.checked
   for (const name of HANDLERS) old[name] = next[name]
   update(old, [...next.childNodes])
 }

@@ -42,3 +42,15 @@ export function relative(milliseconds, now = Date.now()) {
   const seconds = (milliseconds - now) / 1000
   return seconds < 0 ? `${duration(-seconds)} ago` : `in ${duration(seconds)}`
 }
+
+const UNSEEN = /[\p{Cc}\p{Bidi_Control}\u200b\ufeff]/gu
+
+/** A name in which nothing is hidden or turned round. */
+export const visible = (name) => name.replace(UNSEEN, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, '0')}`)
+
+/** A word for a shell. */
+export function quoted(word) {
+  if (/^[\w./:,=+@%-]+$/.test(word)) return word
+  if (visible(word) === word) return `'${word.replaceAll("'", "'\\''")}'`
+  return `$'${visible(word.replace(/['\\]/g, '\\$&'))}'`
+}

@@ -9,6 +9,7 @@ import { events } from './pages/events.js'
 import { overview } from './pages/overview.js'
 import { performance } from './pages/performance.js'
 import { servers } from './pages/servers.js'
+import { takedown } from './pages/takedown.js'
 import { traffic } from './pages/traffic.js'
 import { work } from './pages/work.js'
 import { needed } from './state.js'
@@ -23,6 +24,7 @@ const PAGES = [
   ['traffic', 'Traffic', traffic],
   ['buckets', 'Buckets', buckets],
   ['access', 'Access', access],
+  ['takedown', 'Take down', takedown],
 ]
 
 /** The words of the address after `#/`. */
@@ -42,7 +44,11 @@ function navigation(current, urgent) {
     )
   return [
     h('a', { class: 'brand', href: '#/' }, h('img', { src: 'icon.svg', alt: '', width: 22, height: 22 }), 'Strongroom'),
-    h('nav', { 'aria-label': 'Pages' }, h('ul', {}, PAGES.map(link))),
+    h(
+      'nav',
+      { 'aria-label': 'Pages' },
+      h('ul', {}, PAGES.map(link), h('li', {}, h('a', { href: 'steward.html' }, 'Your data sets'))),
+    ),
   ]
 }
 

@@ -46,6 +46,26 @@ export const share = (part, all, level, more = '') => [
   more,
 ]
 
+/** A bar chart of `[name, number, remark]`. */
+export function bars(title, rows) {
+  const most = Math.max(...rows.map(([, number]) => number))
+  const bar = ([name, number, remark]) =>
+    h(
+      'li',
+      {},
+      h('span', {}, name),
+      h('span', { class: 'number' }, count(number)),
+      meter(number, most),
+      h('span', { class: 'quiet number' }, remark),
+    )
+  return h(
+    'figure',
+    { class: 'chart' },
+    h('figcaption', {}, h('h3', {}, title)),
+    h('ul', { class: 'bars' }, rows.map(bar)),
+  )
+}
+
 export const fact = (name, value, ...below) =>
   h('div', { class: 'fact' }, h('dt', {}, name), h('dd', {}, h('strong', {}, value), below))
 
@@ -144,6 +164,8 @@ export function table(id, { columns, rows, what, sort = 0, descending = false, f
   const hidden = found.length - body.length
   const search = h('input', {
     type: 'search',
+    autocomplete: 'off',
+    spellcheck: 'false',
     placeholder: `Search ${what}`,
     'aria-label': `Search ${what}`,
     value: chosen.search,

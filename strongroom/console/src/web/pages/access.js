@@ -1,8 +1,9 @@
-// Who may use the cluster: users, their keys, groups, and the names of labels.
+// Who may use the cluster: users, their keys, groups, roles, directories, and the names of labels.
 
+import { ask } from '../calls.js'
 import { read } from '../cluster.js'
 import { h } from '../dom.js'
-import { count, date } from '../format.js'
+import { count, date, duration } from '../format.js'
 import { command, heading, problem, section, state, table } from '../ui.js'
 
 const labelOf = (thing) => thing.label_name ?? thing.label_text
@@ -39,6 +40,19 @@ export function access({ operators }) {
     { title: 'Group', value: (group) => group.name },
     { title: 'Members', value: (group) => group.members?.join(', ') ?? '' },
   ]
+  const [roles, directories] = [ask('operator', { roles: {} }, 60), read('directory ls', { every: 60 })]
+  const ofRole = [
+    { title: 'Role', value: (role) => role.name },
+    { title: 'Description', value: (role) => role.description },
+    { title: 'Longest session', value: (role) => role.max_seconds, show: (role) => duration(role.max_seconds) },
+    created,
+  ]
+  const ofDirectory = [
+    { title: 'Directory', value: (one) => one.name },
+    { title: 'Gives', value: (one) => [...new Set(one.rules.map((it) => `${it.role} at ${labelOf(it)}`))].join(', ') },
+    { title: 'Roles that admit nobody', value: (one) => [...one.missing_roles, ...one.untrusting_roles].join(', ') },
+    { title: 'Changed', value: (one) => one.changed, show: (one) => date(one.changed) },
+  ]
   const ofKey = [
     { title: 'Access key', value: (key) => key.id, show: (key) => h('code', {}, key.id) },
     { title: 'User', value: (key) => key.user },
@@ -72,6 +86,8 @@ export function access({ operators }) {
     list('Users', users, 'users', ofUser, 'users', 'strongroom user add NAME'),
     list('Access keys', keys, 'keys', ofKey, 'access keys', 'strongroom key add USER'),
     list('Groups', groups, 'groups', ofGroup, 'groups'),
+    list('Roles', roles, 'roles', ofRole, 'roles', 'aws iam list-roles'),
+    list('Directories', directories, 'directories', ofDirectory, 'directories', 'strongroom directory add FILE'),
     list('Encryption keys that clients name', named, 'named-keys', ofNamedKey, 'keys'),
     list('Names of labels', labels, 'labels', ofLabel, 'names'),
     list('Operators and monitors', operators, 'operators', ofOperator, 'operators'),

@@ -1,0 +1,167 @@
+// Imports a folder of the console's machine.
+
+import { again, ask, call, once } from '../calls.js'
+import { redraw } from '../cluster.js'
+import { h } from '../dom.js'
+import { bytes, count, plural, quoted, visible } from '../format.js'
+import { button, field, form } from '../forms.js'
+import { command, heading, icon, problem, quiet, share, table } from '../ui.js'
+import { link } from './places.js'
+import { banner } from './sets.js'
+import { watch } from './watch.js'
+
+const EMPTY = { folder: '', bucket: '', checksums: '', tag: 'v1', card: '', exclude: [], delete: false }
+const FINDINGS = [
+  { title: 'File', value: (it) => visible(it.name) },
+  { title: 'Finding', value: (it) => it.finding.replaceAll('_', ' ') },
+  { title: 'Why', value: (it) => it.detail, show: (it) => h('small', {}, visible(it.detail)) },
+]
+
+/** A browser tells no page where a file is, and it may run on another machine. So the console lists the folders. */
+async function choose(values, name, start) {
+  const dialog = document.getElementById('dialog')
+  const failed = h('p', { role: 'alert', class: 'failed' })
+  const { path, entries, is_cut } = await call('folder', { path: start })
+  const take = (chosen) => {
+    values[name] = chosen
+    dialog.close()
+    redraw()
+  }
+  const entry = ([isFile, entry]) => {
+    const chosen = `${path.replace(/\/$/, '')}/${entry}`
+    const open = () => choose(values, name, chosen).catch(({ message }) => failed.replaceChildren(message))
+    const text = visible(entry) + (isFile ? '' : '/')
+    return h(
+      'li',
+      {},
+      isFile && name === 'folder' ? quiet(text) : button(text, isFile ? () => take(chosen) : open, { class: 'plain' }),
+    )
+  }
+  dialog.replaceChildren(
+    h('h2', { id: 'dialog-title' }, visible(path)),
+    h('ul', { class: 'files' }, [[false, '..'], ...entries].map(entry)),
+    quiet(is_cut && 'The folder has more. You can also type a path into the form.'),
+    failed,
+    h(
+      'div',
+      { class: 'buttons' },
+      button('Cancel', () => dialog.close()),
+      name === 'folder' && button('Take this folder', () => take(path), { class: 'primary' }),
+    ),
+  )
+  if (!dialog.open) dialog.showModal()
+  dialog.querySelector('button').focus()
+}
+
+function line(it) {
+  const options = [
+    ...['checksums', 'tag', 'card'].map((name) => [name, it[name]]),
+    ...it.exclude.map((one) => ['exclude', one]),
+  ]
+  const given = options.filter(([, value]) => value).map(([name, value]) => ` --${name} ${quoted(value)}`)
+  return `strongroom dataset import ${quoted(it.folder || 'FOLDER')} ${quoted(`s3://${it.bucket || 'NAME'}`)}${given.join('')}${it.delete ? ' --delete' : ''}`
+}
+
+function result({ delivery, is_running, progress, findings, finding_count, notes, summary, failure }) {
+  const { bucket, tag, checksums } = delivery
+  const [level, title] = is_running
+    ? ['info', `Importing into ${bucket}`]
+    : failure
+      ? ['bad', 'The import is not complete']
+      : ['good', 'The import is complete']
+  const isDone = level === 'good'
+  return [
+    h(
+      'div',
+      { class: `safety ${level}` },
+      icon(level),
+      h(
+        'div',
+        {},
+        h('h2', { 'aria-live': 'polite' }, title),
+        is_running &&
+          h('p', {}, progress ? share(...progress, 'plain', ` of ${bytes(progress[1])}`) : 'Reading the folder…'),
+        is_running && h('p', {}, 'You can close this tab. If the console stops, import the folder again: it goes on.'),
+        failure && h('p', {}, visible(failure)),
+        summary?.files >= 0 &&
+          h(
+            'p',
+            {},
+            `${plural(summary.files, 'file')}, ${bytes(summary.bytes)}: ${count(summary.sent_files)} sent, ${count(summary.unchanged_files)} there already.`,
+          ),
+        isDone &&
+          !checksums &&
+          h('p', {}, 'Unless it is a BagIt bag, nothing shows that the supplier’s folder is complete.'),
+        [...notes, ...(summary?.left_behind ?? []).map((it) => `Left behind: ${it}`)].map((it) =>
+          h('p', {}, visible(it)),
+        ),
+        isDone && h('p', {}, link({ page: 'about', bucket, version: tag }, `Open ${bucket} ${tag}`)),
+      ),
+    ),
+    findings.length > 0 && table('findings', { columns: FINDINGS, rows: findings, what: 'findings' }),
+    finding_count > findings.length &&
+      quiet(`These are the first of ${count(finding_count)} findings. The command lists all.`),
+  ]
+}
+
+export function delivery(_, values) {
+  const last = ask('last_import', {}, 1)
+  if (!last.value) return [banner([]), heading('Take in a delivery'), problem(last, 'The last import is not known')]
+  const before = last.value.delivery
+  // Deleting is chosen anew for each import.
+  if (!values.exclude)
+    Object.assign(values, before ?? EMPTY, { leftOut: before?.exclude.join(', ') ?? '', delete: false })
+  const label =
+    before && once([before.bucket, last.value.is_running, !last.value.progress], () => call('label', before)).value
+  if (label) watch({ bucket: before.bucket }, label)
+  const asked = {
+    ...values,
+    exclude: values.leftOut
+      .split(',')
+      .map((it) => it.trim())
+      .filter(Boolean),
+  }
+  const begin = async () => {
+    await call('import', asked)
+    values.delete = false
+    again(last)
+  }
+  const path = (name, title, more) => {
+    const open = () => choose(values, name, values[name] || values.folder).catch(() => choose(values, name, ''))
+    return field(values, name, title, {
+      beside: button('Choose…', open, { 'aria-label': `Choose the ${name}` }),
+      ...more,
+    })
+  }
+  return [
+    banner([label]),
+    heading('Take in a delivery'),
+    h('div', { class: 'stack' }, before && result(last.value)),
+    h(
+      'div',
+      { class: 'sheet' },
+      form(
+        values,
+        'Import',
+        begin,
+        path('folder', 'Folder', { required: true, hint: 'On the machine that runs the console' }),
+        path('checksums', 'The supplier’s checksums', { hint: 'Such as SHA256SUMS, or a table' }),
+        field(values, 'bucket', 'Data set', {
+          required: true,
+          pattern: '[a-z0-9][a-z0-9.\\-]{1,61}[a-z0-9]',
+          hint: 'In lower case. A new one gets your label',
+        }),
+        field(values, 'tag', 'Version', {
+          pattern: 'v[1-9][0-9]*',
+          hint: 'Such as v1. It is made only if every file is right',
+        }),
+        path('card', 'Card', { hint: 'A file about licence, origin and purpose' }),
+        field(values, 'leftOut', 'Leave out', { hint: 'Such as lost+found, *.tmp' }),
+        field(values, 'delete', 'Delete what the folder lacks from the bucket. Only its versions keep those files', {
+          type: 'checkbox',
+        }),
+      ),
+    ),
+    command(line(asked)),
+  ]
+}

@@ -1,0 +1,97 @@
+// The steward's pages. A page of a data set is drawn only under its label, and only while the steward may read it.
+
+import { ask, forget } from '../calls.js'
+import { follow, redraw } from '../cluster.js'
+import { h, update } from '../dom.js'
+import { receipt } from '../receipt.js'
+import { heading, problem } from '../ui.js'
+import { compare } from './compare.js'
+import { delivery } from './delivery.js'
+import { inside } from './inside.js'
+import { here, link, source } from './places.js'
+import { readers } from './readers.js'
+import { about, banner, sets } from './sets.js'
+import { share } from './share.js'
+import { takedown } from './takedown.js'
+import { unwatch, watch } from './watch.js'
+
+const GENERAL = {
+  sets: ['Data sets', sets],
+  delivery: ['Take in a delivery', delivery],
+  receipts: ['Receipts', (_, values) => [heading('Receipts'), receipt(values)]],
+}
+const OF_A_SET = {
+  about: ['Versions', about],
+  inside: ['Look inside', inside],
+  compare: ['Compare', compare],
+  share: ['Share', share],
+  readers: ['Who has read it?', readers],
+  takedown: ['Take down', takedown],
+}
+
+/** What the page's forms hold. */
+let values = {}
+/** Why the page is closed. */
+let closed
+let hasMoved = false
+
+function leave(why) {
+  ;[closed, values, hasMoved] = [why, {}, true]
+  forget()
+  unwatch()
+  document.getElementById('dialog').close()
+  document.getElementById('main').replaceChildren()
+  redraw()
+}
+
+function navigation({ page, bucket, version }) {
+  const links = (pages, of) =>
+    Object.entries(pages).map(([to, [title]]) =>
+      h('li', {}, link({ ...of, page: to }, title, { 'aria-current': to === page && 'page' })),
+    )
+  return [
+    h('a', { class: 'brand', href: '/' }, h('img', { src: 'icon.svg', alt: '', width: 22, height: 22 }), 'Strongroom'),
+    h(
+      'nav',
+      { 'aria-label': 'Pages' },
+      h('ul', {}, links(GENERAL)),
+      bucket && !closed && [h('p', {}, source({ bucket, version })), h('ul', {}, links(OF_A_SET, { bucket, version }))],
+    ),
+  ]
+}
+
+function content(place, page) {
+  if (closed) {
+    return [heading('This page is closed'), h('p', { class: 'why' }, closed), h('p', {}, link(place, 'Try again'))]
+  }
+  if (!place.bucket) return page(place, values)
+  const label = ask('label', { bucket: source(place) })
+  if (label.error) leave(label.error)
+  if (!label.value) return problem({})
+  watch({ bucket: source(place) }, label.value)
+  return [banner([label.value]), page(place, values)]
+}
+
+function draw() {
+  const place = here()
+  const [title, page] = GENERAL[place.page] ?? OF_A_SET[place.page]
+  const main = document.getElementById('main')
+  update(main, [content(place, page)].flat(Infinity).filter(Boolean))
+  update(document.getElementById('navigation'), navigation(place))
+  document.title = `${title} – Strongroom`
+  if (hasMoved && main.querySelector('h1')) {
+    main.querySelector('h1').focus({ preventScroll: true })
+    scrollTo(0, 0)
+    hasMoved = false
+  }
+}
+
+document.querySelector('.skip').onclick = (event) => {
+  event.preventDefault()
+  document.getElementById('main').focus()
+}
+// The browser would open a file that is dropped beside its place.
+for (const event of ['dragover', 'drop']) addEventListener(event, (it) => it.preventDefault())
+addEventListener('hashchange', () => leave())
+addEventListener('shutout', ({ detail }) => leave(detail))
+follow(draw)

@@ -1,0 +1,75 @@
+// What a takedown list matches in this data set. Operators erase it.
+
+import { call } from '../calls.js'
+import { h } from '../dom.js'
+import { plural, visible } from '../format.js'
+import { button, dropZone, outcome, save } from '../forms.js'
+import { command, heading, quiet, section, state, table } from '../ui.js'
+
+const LEVELS = {
+  found: 'busy',
+  'shard found': 'busy',
+  'erased before': 'good',
+  'not found': 'warn',
+  'in another bucket': 'warn',
+}
+
+function matches(bucket, { entries, not_checked, has_md5, file, not_saved }) {
+  const result = (it) => {
+    if (it.bucket !== bucket) return 'in another bucket'
+    if (it.found_in.length) return it.member ? 'shard found' : 'found'
+    return it.is_erased ? 'erased before' : 'not found'
+  }
+  const named = (it) =>
+    visible(it.sum ?? `${it.bucket === bucket ? '' : `${it.bucket}/`}${it.key}${it.member ? `: ${it.member}` : ''}`)
+  const columns = [
+    { title: 'Line', value: (it) => it.line, number: true },
+    {
+      title: 'Names',
+      value: named,
+      show: (it) => [named(it), it.sum && h('small', {}, visible(it.found_as.join(', ')))],
+    },
+    { title: 'Result', value: result, show: (it) => state(LEVELS[result(it)], result(it)) },
+    { title: 'In', value: (it) => it.found_in.join(', ') },
+  ]
+  const filters = Object.keys(LEVELS).map((name) => ({ name, keeps: (it) => result(it) === name }))
+  return [
+    section(
+      'What it matches',
+      table('matches', { columns, rows: entries, what: 'lines', filters }),
+      not_checked > 0 &&
+        h('p', { class: 'why' }, `Not checked, since the sum is not known: ${plural(not_checked, 'object')}.`),
+      has_md5 && quiet('No MD5 finds an object under a named key or a client’s key.'),
+      quiet('Old object versions, members of shards, copies and other sites are searched only by the operators.'),
+    ),
+    section(
+      'For the operators',
+      file
+        ? [
+            quiet('The saved list has every line, found or not. Two operators approve it, each in their own console.'),
+            h(
+              'p',
+              {},
+              button('Save the list', () => save('erase-list.csv', `\ufeff${file}`), { class: 'primary' }),
+            ),
+          ]
+        : h('p', { class: 'why' }, `The list cannot be saved: ${not_saved}.`),
+      command(
+        `strongroom destroy begin --reason REASON --erase-list ${file ? 'erase-list.csv' : `FILE --in ${bucket}`} --dry-run`,
+      ),
+    ),
+  ]
+}
+
+export function takedown({ bucket }, values) {
+  const match = async (list) => {
+    values.found = undefined
+    values.found = await call('match', { bucket, list })
+  }
+  return [
+    heading('Take down', 'Keys, members of shards, SHA-256 or MD5 sums, as text or CSV'),
+    dropZone(values, 'Takedown list', match),
+    outcome(values),
+    values.found && matches(bucket, values.found),
+  ]
+}
