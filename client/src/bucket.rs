@@ -163,7 +163,7 @@ impl Client {
         Ok(metadata.call(|| metadata.bucket_tags(bucket.id)).await?)
     }
 
-    /// Stores a setting of a bucket, or removes it. `if_policy` is as in [`SetBucketSetting`].
+    /// Stores a setting of a bucket, or removes it. The arguments are as in [`SetBucketSetting`].
     ///
     /// # Errors
     /// When the bucket does not exist, or the cluster has not reached the feature level for settings.
@@ -173,6 +173,7 @@ impl Client {
         kind: BucketSetting,
         document: Option<String>,
         if_policy: Option<u64>,
+        with: Option<(BucketSetting, Option<String>)>,
     ) -> Result<(), BucketError> {
         let send = |request| {
             self.context.metadata.set_bucket_setting(SetBucketSetting {
@@ -181,6 +182,7 @@ impl Client {
                 kind,
                 document: document.clone(),
                 if_policy,
+                with: with.clone(),
             })
         };
         Ok(self.context.execute(send).await?)

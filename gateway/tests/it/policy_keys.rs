@@ -185,9 +185,10 @@ async fn stored_policies_stay_and_are_listed() {
     let (key, tenant) = ("aws:Misspelt", TenantId::new(1));
     let bucket = world.client.buckets().await.expect("listed").remove(0);
     let always = deny_with(OF_BUCKET, key).replace("false", "true");
-    let set = world
-        .client
-        .set_bucket_setting(&bucket, BucketSetting::Policy, Some(always), None);
+    let set =
+        world
+            .client
+            .set_bucket_setting(&bucket, BucketSetting::Policy, Some(always), None, None);
     set.await.expect("stored");
     assert_eq!(
         ask("GET", "/bucket/key").send(world.address).await.status,

@@ -150,10 +150,13 @@ pub struct SetBucketSetting {
     /// The revision that the bucket's policy must have; 0 if there must be none. Otherwise the bucket has changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_policy: Option<u64>,
+    /// A second setting that changes with it: a policy's author.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub with: Option<(BucketSetting, Option<String>)>,
 }
 
 impl SetBucketSetting {
-    /// The feature level from which every server heeds `if_policy`.
+    /// The feature level from which every server heeds `if_policy` and `with`.
     pub const CONDITION_LEVEL: u32 = 10;
 }
 

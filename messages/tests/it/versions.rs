@@ -48,6 +48,7 @@ pub(super) fn set_setting() -> SetBucketSetting {
         kind: BucketSetting::Policy,
         document: Some("{}".into()),
         if_policy: None,
+        with: None,
     }
 }
 

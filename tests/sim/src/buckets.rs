@@ -91,7 +91,7 @@ impl World {
         };
         let bucket = bucket.expect("a bucket");
         let rules = Some(rules().encode());
-        let set = client.set_bucket_setting(&bucket, BucketSetting::Lifecycle, rules, None);
+        let set = client.set_bucket_setting(&bucket, BucketSetting::Lifecycle, rules, None, None);
         set.await.expect("nothing fails yet");
         client.shutdown().await;
         bucket

@@ -45,11 +45,10 @@ impl Permit<Whole> {
         kind: BucketSetting,
         document: Option<String>,
     ) -> Result<(), BucketError> {
-        // First, so that no policy ever shuts out its own author.
-        if kind == BucketSetting::Policy && document.is_some() {
-            self.note_policy_author(None).await?;
-        }
-        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document, None))
+        let author = self
+            .new_author(kind == BucketSetting::Policy && document.is_some())
+            .await?;
+        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document, None, author))
             .await
     }
 
@@ -59,30 +58,26 @@ impl Permit<Whole> {
         document: Option<String>,
         keeps_author: bool,
     ) -> Result<(), BucketError> {
-        let seen = Some(self.bucket().policy_revision());
-        if document.is_some() && !keeps_author {
-            self.note_policy_author(seen).await?;
-        }
-        self.write(|client, bucket| {
-            client.set_bucket_setting(bucket, BucketSetting::Policy, document, seen)
-        })
-        .await
+        let (kind, seen) = (BucketSetting::Policy, Some(self.bucket().policy_revision()));
+        let author = self.new_author(document.is_some() && !keeps_author).await?;
+        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document, seen, author))
+            .await
     }
 
-    async fn note_policy_author(&self, if_policy: Option<u64>) -> Result<(), BucketError> {
-        let (kind, author) = (BucketSetting::PolicyAuthor, self.requester().person());
-        let matters = author.is_some() || self.bucket().setting(kind).is_some();
-        if !matters
-            || !self
+    /// The setting that names the caller as the policy's author, if one is needed.
+    async fn new_author(
+        &self,
+        is_author: bool,
+    ) -> Result<Option<(BucketSetting, Option<String>)>, BucketError> {
+        let (kind, person) = (BucketSetting::PolicyAuthor, self.requester().person());
+        let is_needed = is_author
+            && (person.is_some() || self.bucket().setting(kind).is_some())
+            && self
                 .asker
                 .client()
                 .has_feature_level(kind.feature_level())
-                .await?
-        {
-            return Ok(());
-        }
-        self.write(|client, bucket| client.set_bucket_setting(bucket, kind, author, if_policy))
-            .await
+                .await?;
+        Ok(is_needed.then_some((kind, person)))
     }
 
     pub(crate) async fn tags(&self) -> Result<Option<Tags>, BucketError> {

@@ -13,7 +13,8 @@ impl Objects {
         &self,
         request: SetBucketSetting,
     ) -> Result<(), MetadataError> {
-        let length = request.document.as_ref().map_or(0, String::len);
+        let second = request.with.iter().flat_map(|it| &it.1);
+        let length: usize = request.document.iter().chain(second).map(String::len).sum();
         if length > MAX_SETTING_BYTES {
             let text = format!("a setting of {length} bytes; {MAX_SETTING_BYTES} are allowed");
             return Err(MetadataError::Malformed(text));
@@ -21,7 +22,7 @@ impl Objects {
         self.core
             .require_level(request.kind.feature_level())
             .await?;
-        if request.if_policy.is_some() {
+        if request.if_policy.is_some() || request.with.is_some() {
             self.core
                 .require_level(SetBucketSetting::CONDITION_LEVEL)
                 .await?;
@@ -35,13 +36,17 @@ impl Objects {
             .core
             .bucket_key(request.bucket, row.kek_version)
             .await?;
-        let seal = |document: String| sealer.seal_setting(request.kind, &document);
+        let seal =
+            |kind, document: Option<String>| document.map(|it| sealer.seal_setting(kind, &it));
         let set = command::SetBucketSetting {
             request: request.request,
             bucket: request.bucket,
             kind: request.kind,
             kek_version: row.kek_version,
-            sealed: request.document.map(seal),
+            sealed: seal(request.kind, request.document),
+            with: request
+                .with
+                .map(|(kind, document)| (kind, seal(kind, document))),
             if_policy: request.if_policy,
         };
         let command = Command::Namespace(NamespaceCommand::SetBucketSetting(set));

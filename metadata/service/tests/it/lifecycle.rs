@@ -86,6 +86,7 @@ impl Trial {
             kek_version: 1,
             sealed: Some(Bytes::from_static(b"sealed rules")),
             if_policy: None,
+            with: None,
         };
         let set = self.apply(NamespaceCommand::SetBucketSetting(set));
         assert_eq!(set, Reply::Done);
@@ -562,6 +563,7 @@ async fn a_leader_carries_out_sealed_rules() {
         kind: BucketSetting::Lifecycle,
         document: Some(LifecycleRules(vec![tagged]).encode()),
         if_policy: None,
+        with: None,
     };
     gateway.server.set_bucket_setting(set).await.unwrap();
     let machine = &gateway.server.memory_log().0;
@@ -629,6 +631,7 @@ async fn buckets_are_walked_side_by_side() {
             kind: BucketSetting::Lifecycle,
             document: Some(LifecycleRules(vec![days("", 1)]).encode()),
             if_policy: None,
+            with: None,
         };
         gateway.server.set_bucket_setting(set).await.unwrap();
     }

@@ -95,6 +95,7 @@ fn set_policy(world: &mut World) {
         kek_version: 1,
         sealed: Some(SEALED),
         if_policy: None,
+        with: None,
     };
     succeeds(world, NamespaceCommand::SetBucketSetting(set));
 }

@@ -19,6 +19,7 @@ impl Gateway {
             kind,
             document,
             if_policy: None,
+            with: None,
         };
         let answer = self.server.set_bucket_setting(set.clone()).await;
         let again = self.server.set_bucket_setting(set).await;

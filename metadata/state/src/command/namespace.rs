@@ -383,6 +383,9 @@ pub struct SetBucketSetting {
     /// The revision that the bucket's policy must have; 0 if there must be none. Otherwise the bucket has changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_policy: Option<u64>,
+    /// A second setting that changes with it: a policy's author.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub with: Option<(BucketSetting, Option<Bytes>)>,
 }
 
 /// Replaces the attributes of a version.

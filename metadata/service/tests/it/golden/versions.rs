@@ -47,6 +47,7 @@ fn setting() -> SetBucketSetting {
         kek_version: 1,
         sealed: Some(Bytes::from_static(b"sealed policy")),
         if_policy: None,
+        with: None,
     }
 }
 

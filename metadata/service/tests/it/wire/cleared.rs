@@ -199,6 +199,7 @@ async fn all_about(
         kind: BucketSetting::Policy,
         document: None,
         if_policy: None,
+        with: None,
     };
     let tag_version = SetTags {
         request: request(7),

@@ -41,7 +41,19 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyR
     }
     BUCKETS.put(txn, &set.bucket, &row);
     super::closings::note_setting(txn, set)?;
-    Ok(Reply::Done)
+    match set.with.clone() {
+        Some((kind, sealed)) => self::set(
+            txn,
+            &SetBucketSetting {
+                kind,
+                sealed,
+                if_policy: None,
+                with: None,
+                ..set.clone()
+            },
+        ),
+        None => Ok(Reply::Done),
+    }
 }
 
 /// Keeps the list of buckets with lifecycle rules, so that others cost nothing.
