@@ -51,6 +51,7 @@ impl ClusterStatus {
         self.is_readable()
             && serve
             && works
+            && !self.health.as_ref().is_some_and(|it| it.is_recounting)
             && self.refused.is_none()
             && self.serving() == self.disks.len()
     }

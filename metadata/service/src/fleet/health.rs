@@ -26,6 +26,7 @@ const BLOBS_LOOKED_AT: usize = 1024;
 
 /// `status` waits for 3 s. A million repairs take about this long to count.
 const SLOW: Duration = Duration::from_secs(2);
+const RECOUNT_LEVEL: u32 = 10;
 
 impl Fleet {
     /// How safe the data is while these disks are away.
@@ -35,11 +36,14 @@ impl Fleet {
     ) -> Result<ClusterHealth, MetadataError> {
         let slow = self.slow_tally.lock().clone();
         let (tally, is_recounting) = match slow {
-            Some(last) => match timeout(SLOW, self.tally()).await {
-                Ok(tally) => (tally?, false),
-                Err(_) => (last, true),
-            },
-            None => (self.tally().await?, false),
+            // Earlier builds would take the last count for the present one.
+            Some(last) if self.core.has_reached_level(RECOUNT_LEVEL).await? => {
+                match timeout(SLOW, self.tally()).await {
+                    Ok(tally) => (tally?, false),
+                    Err(_) => (last, true),
+                }
+            }
+            _ => (self.tally().await?, false),
         };
         let mut away = named.clone();
         let health = self.read_placed(move |store, placement| {
@@ -70,7 +74,8 @@ impl Fleet {
         run_to_completion(async move {
             let tally = Arc::new(fleet.build_tally(held.as_deref()).await?);
             *held = Some(tally.clone());
-            *fleet.slow_tally.lock() = (tally.took > SLOW).then(|| tally.clone());
+            *fleet.slow_tally.lock() =
+                (tally.took > SLOW && tally.has_any_repairs()).then(|| tally.clone());
             Ok(tally)
         })
         .await

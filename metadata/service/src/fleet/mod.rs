@@ -59,7 +59,7 @@ pub struct Fleet {
     placement_reload: tokio::sync::Mutex<()>,
     /// Held while the tally is made, so that simultaneous requests read the rows only once.
     tally: Arc<tokio::sync::Mutex<Option<Arc<RepairTally>>>>,
-    /// The last tally, if it took long.
+    /// The last tally, if it took long and has repairs. So it never says that all is well.
     slow_tally: Mutex<Option<Arc<RepairTally>>>,
     disk_reports: Mutex<DiskReports>,
     /// Held while the list is read again.

@@ -63,6 +63,10 @@ impl RepairTally {
         self.repairs.contains_key(&(group, slot))
     }
 
+    pub(super) fn has_any_repairs(&self) -> bool {
+        !self.repairs.is_empty()
+    }
+
     /// Whether a group has a living run.
     pub(crate) fn is_used(&self, group: GroupId) -> bool {
         self.used.contains(&group)

@@ -176,7 +176,7 @@ impl Scene {
     }
 
     fn data(&self) -> Observation {
-        if !self.knows_all_disks() {
+        if !self.knows_all_disks() || self.health.is_recounting {
             return Observation::unknown("data");
         }
         let away = self.silent_disks();
