@@ -17,6 +17,7 @@ const FILES: u64 = 10_000;
 async fn no_limit_is_in_the_way() {
     let objects: u64 =
         std::env::var("STRONGROOM_TEST_OBJECTS").map_or(1_000_000, |it| it.parse().unwrap());
+    let objects = objects.next_multiple_of(FILES);
     let divisor = (
         "STRONGROOM_TEST_LIMITS_DIVISOR",
         (1_000_000_000 / objects).to_string(),
