@@ -83,6 +83,7 @@ impl AskedList {
             .bucket
             .map(|it| it.parse())
             .transpose()?
+            .map(|it: BucketArg| it.told_apart_by(within))
             .or_else(|| within.cloned());
         let record = |key: String, member| match bucket
             .clone()
@@ -96,7 +97,10 @@ impl AskedList {
             None => key
                 .trim_start()
                 .parse()
-                .and_then(|it: ObjectArg| it.record(buckets, member))
+                .and_then(|ObjectArg { bucket, key }| {
+                    let bucket = bucket.told_apart_by(within);
+                    ObjectArg { bucket, key }.record(buckets, member)
+                })
                 .context(HOW_TO_NAME),
         };
         match line.names {

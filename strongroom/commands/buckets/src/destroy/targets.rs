@@ -114,6 +114,15 @@ impl ObjectArg {
 }
 
 impl BucketArg {
+    /// Buckets of several labels may have its name. `other` may say which is meant.
+    pub(super) fn told_apart_by(self, other: Option<&Self>) -> Self {
+        let id = other.filter(|it| it.name == self.name).and_then(|it| it.id);
+        Self {
+            id: self.id.or(id),
+            ..self
+        }
+    }
+
     pub(super) fn id_among(&self, buckets: &[Bucket]) -> Result<BucketId> {
         let namesakes = buckets.iter().filter(|it| it.name == self.name);
         Ok(self.find(namesakes.map(|it| (it.id, it.name.clone())))?.0)
