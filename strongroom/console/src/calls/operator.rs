@@ -1,7 +1,7 @@
 //! The calls that take an operator's certificate. They cross labels.
 
 use super::in_process::{DroppedFile, text};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bucket_commands::destroy;
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
@@ -14,10 +14,19 @@ use serde_json::{Value, json};
 pub(super) enum Call {
     Roles {},
     Rehearse(Order),
-    Approve(Order),
+    /// With all names.
+    RehearseInFull(Order),
+    Approve {
+        order: Order,
+        rehearsed: String,
+    },
     Destructions {},
-    Receipt { number: u64 },
-    Where { object: String },
+    Receipt {
+        number: u64,
+    },
+    Where {
+        object: String,
+    },
 }
 
 #[derive(Deserialize)]
@@ -38,7 +47,16 @@ impl Call {
                     .ask(async |servers: &RemoteMetadata| Ok(json!(servers.roles(None).await?)));
             }
             Self::Rehearse(order) => order.begin(&[file, "--dry-run"])?,
-            Self::Approve(order) => order.begin(&[file])?,
+            Self::RehearseInFull(order) => order.begin(&[file, "--dry-run", "--json"])?,
+            Self::Approve { order, rehearsed } => {
+                // The last line has the digest of the object versions.
+                let now = order.begin(&[file, "--dry-run"])?;
+                ensure!(
+                    now.lines().last() == rehearsed.lines().last(),
+                    "the objects have changed since the dry run; run it again"
+                );
+                order.begin(&[file])?
+            }
             Self::Destructions {} => text(destroy::run, &["status", file])?,
             Self::Receipt { number } => cluster.ask(async |servers: &RemoteMetadata| {
                 Ok(servers.destruction_receipt(number).await?)

@@ -37,7 +37,7 @@ pub(super) fn report(bucket: &BucketName, days: u32) -> Result<Value> {
         let day = String::from_iter(row.time.chars().take("2030-01-31".len()));
         let [reads, bytes, lookups, refused] = sums.entry((day, person)).or_default();
         match (
-            row.result == AuditRow::DONE || row.result == AuditRow::NOT_KNOWN,
+            row.result.starts_with(AuditRow::DONE) || row.result == AuditRow::NOT_KNOWN,
             row.bytes,
         ) {
             (false, _) => *refused += 1,
@@ -58,7 +58,7 @@ pub(super) fn report(bucket: &BucketName, days: u32) -> Result<Value> {
         ) + "\r\n");
         rows.push(json!({ "day": day, "person": person, "reads": reads, "bytes": bytes, "lookups": lookups, "refused": refused }));
     }
-    Ok(
-        json!({ "rows": rows, "csv": csv, "gaps": Vec::from_iter(gaps.iter().map(ToString::to_string)) }),
-    )
+    let gaps = Vec::from_iter(gaps.iter().map(ToString::to_string));
+    csv.extend(gaps.iter().map(|it| csv_line([it.as_str()]) + "\r\n"));
+    Ok(json!({ "rows": rows, "csv": csv, "gaps": gaps }))
 }

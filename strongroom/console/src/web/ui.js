@@ -114,6 +114,8 @@ const MORE_ROWS = 500
 const compare = new Intl.Collator('en', { numeric: true, sensitivity: 'base' }).compare
 const tables = new Map()
 
+export const forgetTables = () => tables.clear()
+
 function sorted(rows, { value }, descending) {
   const keyed = rows.map((row) => [value(row), row])
   // Numbers begin with the largest if a column is chosen.
@@ -187,7 +189,7 @@ export function table(id, { columns, rows, what, sort = 0, descending = false, f
   return h(
     'div',
     { class: 'listing' },
-    (rows.length > 8 || choices?.some(Boolean)) &&
+    (rows.length > 8 || chosen.search || choices?.some(Boolean)) &&
       h(
         'div',
         { class: 'tools' },

@@ -4,22 +4,24 @@ import { confirm } from '../actions.js'
 import { again, ask, call } from '../calls.js'
 import { h } from '../dom.js'
 import { quoted } from '../format.js'
-import { button, dropZone, field, form, save } from '../forms.js'
+import { attempt, button, dropZone, field, form, save } from '../forms.js'
 import { receipt } from '../receipt.js'
 import { command, heading, problem, section } from '../ui.js'
 
 const order = { within: '', reason: '', after: '1d' }
 const [record, fetched, verified] = [{}, {}, {}]
 
+const chosen = ({ list, within, reason, after }) => ({ list, within, reason, after })
 const output = (text) => text && h('pre', { class: 'text' }, h('code', {}, text))
 
 function list(all) {
-  const { list, within, reason, after } = order
-  const asked = { list, within, reason, after }
+  const asked = chosen(order)
+  const { within, reason, after } = asked
   const run = `destroy begin --reason ${quoted(reason)} --after ${quoted(after)} --erase-list ${quoted(order.name ?? 'FILE')}${within && ` --in ${quoted(within)}`}`
   const rehearse = async () => {
     Object.assign(order, { rehearsed: undefined, text: undefined })
-    if (list === undefined) throw new Error('Choose a list first.')
+    const asked = chosen(order)
+    if (asked.list === undefined) throw new Error('Choose a list first.')
     Object.assign(order, { text: await call('operator', { rehearse: asked }), rehearsed: asked })
   }
   const approve = () =>
@@ -31,13 +33,18 @@ function list(all) {
       ],
       run,
       act: async () => {
-        Object.assign(order, { text: await call('operator', { approve: asked }), rehearsed: undefined })
+        Object.assign(order, {
+          text: await call('operator', { approve: { order: asked, rehearsed: order.text } }),
+          rehearsed: undefined,
+        })
         again(all)
       },
       confirm: 'Approve it',
       done: 'Your approval is recorded.',
     })
-  const isRehearsed = order.rehearsed && Object.keys(asked).every((it) => order.rehearsed[it] === asked[it])
+  const saveAll = async () => save('dry-run.txt', await call('operator', { rehearse_in_full: asked }))
+  const isRehearsed =
+    order.rehearsed && order.text && Object.keys(asked).every((it) => order.rehearsed[it] === asked[it])
   return section(
     'Erase a list',
     dropZone(order, 'Takedown list', (list) => Object.assign(order, { list, text: undefined })),
@@ -51,7 +58,13 @@ function list(all) {
     ),
     command(`strongroom ${run} --dry-run`),
     output(order.text),
-    isRehearsed && h('p', {}, button('Approve…', approve)),
+    isRehearsed &&
+      h(
+        'p',
+        { class: 'buttons' },
+        button('Approve…', approve),
+        button('Save all names', () => attempt(order, saveAll)),
+      ),
   )
 }
 

@@ -1,5 +1,6 @@
 // Imports a folder of the console's machine.
 
+import { confirm } from '../actions.js'
 import { again, ask, call, once } from '../calls.js'
 import { redraw } from '../cluster.js'
 import { h } from '../dom.js'
@@ -89,6 +90,13 @@ function result({ delivery, is_running, progress, findings, finding_count, notes
             {},
             `${plural(summary.files, 'file')}, ${bytes(summary.bytes)}: ${count(summary.sent_files)} sent, ${count(summary.unchanged_files)} there already.`,
           ),
+        summary?.replaced_files > 0 && h('p', {}, `Replaced in the bucket: ${count(summary.replaced_files)}.`),
+        summary?.only_in_bucket > 0 &&
+          h(
+            'p',
+            {},
+            `${isDone && delivery.delete ? 'Not in the folder, so deleted unless left out' : 'Only in the bucket'}: ${count(summary.only_in_bucket)}.`,
+          ),
         isDone &&
           !checksums &&
           h('p', {}, 'Unless it is a BagIt bag, nothing shows that the supplier’s folder is complete.'),
@@ -99,8 +107,7 @@ function result({ delivery, is_running, progress, findings, finding_count, notes
       ),
     ),
     findings.length > 0 && table('findings', { columns: FINDINGS, rows: findings, what: 'findings' }),
-    finding_count > findings.length &&
-      quiet(`These are the first of ${count(finding_count)} findings. The command lists all.`),
+    finding_count > findings.length && quiet(`These are the first of ${count(finding_count)} findings.`),
   ]
 }
 
@@ -111,21 +118,32 @@ export function delivery(_, values) {
   // Deleting is chosen anew for each import.
   if (!values.exclude)
     Object.assign(values, before ?? EMPTY, { leftOut: before?.exclude.join(', ') ?? '', delete: false })
-  const label =
-    before && once([before.bucket, last.value.is_running, !last.value.progress], () => call('label', before)).value
+  const stage = [before?.bucket, last.value.is_running, !last.value.progress]
+  const { value: label, error } = before ? once(stage, () => call('label', before)) : {}
   if (label) watch({ bucket: before.bucket }, label)
-  const asked = {
+  // Without a label, the bucket is not made yet, or may no longer be read.
+  const shown = label ? last.value : { ...last.value, findings: [], finding_count: 0, summary: undefined }
+  const asked = () => ({
     ...values,
     exclude: values.leftOut
       .split(',')
       .map((it) => it.trim())
       .filter(Boolean),
-  }
+  })
   const begin = async () => {
-    await call('import', asked)
+    await call('import', asked())
     values.delete = false
     again(last)
   }
+  const askFirst = () =>
+    confirm({
+      title: `Make ${values.bucket} equal to this folder?`,
+      effects: [['warn', 'Every object that the folder lacks is deleted.'], 'Existing versions keep their files.'],
+      run: line(asked()).replace('strongroom ', ''),
+      act: begin,
+      confirm: 'Import and delete',
+      done: 'The import has begun.',
+    })
   const path = (name, title, more) => {
     const open = () => choose(values, name, values[name] || values.folder).catch(() => choose(values, name, ''))
     return field(values, name, title, {
@@ -136,14 +154,19 @@ export function delivery(_, values) {
   return [
     banner([label]),
     heading('Take in a delivery'),
-    h('div', { class: 'stack' }, before && result(last.value)),
+    h(
+      'div',
+      { class: 'stack' },
+      before && result(shown),
+      error && last.value.finding_count > 0 && problem({ error }, 'The findings are not shown'),
+    ),
     h(
       'div',
       { class: 'sheet' },
       form(
         values,
         'Import',
-        begin,
+        () => (values.delete ? askFirst() : begin()),
         path('folder', 'Folder', { required: true, hint: 'On the machine that runs the console' }),
         path('checksums', 'The supplier’s checksums', { hint: 'Such as SHA256SUMS, or a table' }),
         field(values, 'bucket', 'Data set', {
@@ -162,6 +185,6 @@ export function delivery(_, values) {
         }),
       ),
     ),
-    command(line(asked)),
+    command(line(asked())),
   ]
 }

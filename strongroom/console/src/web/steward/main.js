@@ -4,7 +4,7 @@ import { ask, forget } from '../calls.js'
 import { follow, redraw } from '../cluster.js'
 import { h, update } from '../dom.js'
 import { receipt } from '../receipt.js'
-import { heading, problem } from '../ui.js'
+import { forgetTables, heading, problem } from '../ui.js'
 import { compare } from './compare.js'
 import { delivery } from './delivery.js'
 import { inside } from './inside.js'
@@ -18,7 +18,10 @@ import { unwatch, watch } from './watch.js'
 const GENERAL = {
   sets: ['Data sets', sets],
   delivery: ['Take in a delivery', delivery],
-  receipts: ['Receipts', (_, values) => [heading('Receipts'), receipt(values)]],
+  receipts: [
+    'Receipts',
+    (_, values) => [banner(['A receipt may have names of any label']), heading('Receipts'), receipt(values)],
+  ],
 }
 const OF_A_SET = {
   about: ['Versions', about],
@@ -39,6 +42,7 @@ function leave(why) {
   ;[closed, values, hasMoved] = [why, {}, true]
   forget()
   unwatch()
+  forgetTables()
   document.getElementById('dialog').close()
   document.getElementById('main').replaceChildren()
   redraw()

@@ -10,7 +10,7 @@ import { versions } from './sets.js'
 
 // It never varies, or it would tell that there were such requests.
 const OMITTED =
-  'This report omits requests from above your label, from keys that cannot see the bucket, and without a valid signature, as well as operators’ commands and the readers of copies.'
+  'This report omits requests from above your label, from keys that cannot see the bucket, and without a valid signature, as well as operators’ commands, reads of copies, and reads from a mount’s cache.'
 const PERIODS = ['7', '30', '90', '365'].map((days) => [days, `the last ${days} days`])
 const BARS = 14
 

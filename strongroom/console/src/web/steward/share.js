@@ -56,7 +56,7 @@ export function share({ bucket, version }, values) {
     { title: 'Action', value: () => '', show: takeBack },
   ]
   return [
-    heading('Share', 'Readers still need a label that covers this one.'),
+    heading('Share', 'Readers still need a label that covers this one. Check the spelling: names are not looked up.'),
     form(
       values,
       'Share it',

@@ -11,12 +11,15 @@ const LEVELS = {
   'shard found': 'busy',
   'erased before': 'good',
   'not found': 'warn',
+  'has another or no known sum': 'bad',
+  'another spelling stays': 'bad',
   'in another bucket': 'warn',
 }
 
 function matches(bucket, { entries, not_checked, has_md5, file, not_saved }) {
   const result = (it) => {
     if (it.bucket !== bucket) return 'in another bucket'
+    if (it.missed.length) return it.sum ? 'has another or no known sum' : 'another spelling stays'
     if (it.found_in.length) return it.member ? 'shard found' : 'found'
     return it.is_erased ? 'erased before' : 'not found'
   }
@@ -27,7 +30,7 @@ function matches(bucket, { entries, not_checked, has_md5, file, not_saved }) {
     {
       title: 'Names',
       value: named,
-      show: (it) => [named(it), it.sum && h('small', {}, visible(it.found_as.join(', ')))],
+      show: (it) => [named(it), h('small', {}, visible([...(it.sum ? it.found_as : []), ...it.missed].join(', ')))],
     },
     { title: 'Result', value: result, show: (it) => state(LEVELS[result(it)], result(it)) },
     { title: 'In', value: (it) => it.found_in.join(', ') },
@@ -40,7 +43,13 @@ function matches(bucket, { entries, not_checked, has_md5, file, not_saved }) {
       not_checked > 0 &&
         h('p', { class: 'why' }, `Not checked, since the sum is not known: ${plural(not_checked, 'object')}.`),
       has_md5 && quiet('No MD5 finds an object under a named key or a client’s key.'),
-      quiet('Old object versions, members of shards, copies and other sites are searched only by the operators.'),
+      entries.some((it) => it.sum) &&
+        h(
+          'p',
+          { class: 'why' },
+          'A sum finds only whole objects of this data set, also in the saved list. Name a member of a shard by its key and member.',
+        ),
+      quiet('Only operators search old object versions and copies, and look for a named member.'),
     ),
     section(
       'For the operators',
