@@ -215,7 +215,7 @@ spec:
           startupProbe:
             httpGet: { path: /healthz, port: health }
             periodSeconds: 5
-            failureThreshold: 51840
+            failureThreshold: {{ if and (eq $role "metadata") (regexMatch "T|[0-9]{4}G" (toString ($server.volume).size)) }}51840{{ else }}720{{ end }}
           livenessProbe:
             httpGet: { path: /healthz, port: health }
             timeoutSeconds: 10
