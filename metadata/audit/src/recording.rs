@@ -13,6 +13,8 @@
 //!
 //! Every call over the network passes here, and its declaration says how it is recorded ([`AuditRule`]). The gateway
 //! says whose request it was. Who called is what the certificate says.
+//!
+//! Each lookup has its own record, because a compromised gateway could claim that any lookup only continues another.
 
 use crate::buckets::BucketFinder;
 use crate::data_events::of_targets;

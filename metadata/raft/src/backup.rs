@@ -10,6 +10,9 @@
 //!
 //! A folder under its final name is complete: it is written under another name, synced, read back, and then renamed.
 //! Whoever has the ring key can open it. Every metadata server's key file contains it.
+//!
+//! A file that is shared with an earlier backup is verified, and written again if it is damaged. Otherwise it would spoil
+//! every later backup.
 
 mod builder;
 mod export;

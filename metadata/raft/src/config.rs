@@ -72,8 +72,7 @@ impl NodeConfig {
             max_in_snapshot_log_to_keep: self.keep_entries,
             enable_pre_vote: Some(true),
             // Before a power failure a leader may have committed entries with its peers that its own log had not made
-            // durable. Without a new election it would lead without them (`docs/design/raft.md`, "Restart of a
-            // leader").
+            // durable. Without a new election it would lead without them, and give their indexes to other entries.
             enable_leader_restore: Some(false),
             ..openraft::Config::default()
         };

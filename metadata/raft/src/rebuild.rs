@@ -19,7 +19,12 @@
 //!
 //! A damaged log does not tell which entries were acknowledged. Then the snapshot must reach beyond an entry that was
 //! proposed after this server began to wait. A new log begins after it, with the vote of a leader that a quorum has
-//! confirmed since (`docs/design/raft.md`, "Damaged servers").
+//! confirmed since.
+//!
+//! Call that entry E. Every entry for which this server was counted was proposed before E, so the snapshot has it. Votes up
+//! to the leader's are not given again. A later candidate that got a forgotten vote asked before E was proposed, so it
+//! lacks E. A quorum without this server has committed E, and every majority includes one of its members, which refuses
+//! that candidate. During a change of members, this holds for each set of voters.
 
 use crate::network::Network;
 use crate::start_error::{RebuildError, StartError};

@@ -2,7 +2,7 @@
 //!
 //! Its log is intact, but lacks entries that it has acknowledged, and perhaps votes. Only its leader knows that. So the
 //! leader says in each message what the server has acknowledged. A server that lacks it leaves a mark beside its log,
-//! and stops. With that mark the log counts as damaged (`docs/design/raft.md`, "Reverted servers").
+//! and stops. With that mark the log counts as damaged (`rebuild.rs`).
 
 use crate::type_config::StoredVote;
 use disk::DiskIo;

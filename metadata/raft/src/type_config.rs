@@ -2,6 +2,9 @@
 //!
 //! The `Stored…` types mirror openraft's own. Log and snapshot files contain them, so an upgrade of openraft that
 //! renames a field does not make old files unreadable.
+//!
+//! Openraft is pinned to one version, because its patch releases change the API and the behaviour of elections. Run `cargo
+//! xtask upgrade` when you change the version.
 
 use crate::runtime::EssentialTasks;
 use bytes::Bytes;

@@ -2,6 +2,9 @@
 //!
 //! Besides a snapshot, such a folder has the log entries after it, in the files `log-0`, `log-1` and so on. It lives only
 //! as long as the restore that it serves.
+//!
+//! A surviving server contributes its whole log. Clients may have got answers for entries that it did not know to be
+//! committed.
 
 use super::{
     BackupDescription, BackupError, BlockPurpose, BlockSealer, DESCRIPTION_FILE, LogEntries,

@@ -22,6 +22,9 @@
 //!
 //! The messages mirror openraft's types, as the stored records do. So an upgrade of openraft that renames a field does
 //! not make servers of two builds misunderstand each other.
+//!
+//! A request for a vote says only whether a leader has handed over, not which leader. The receiver assumes its own. So a
+//! late request can cost an election. Reads stay linearizable, because none relies on a lease.
 
 use super::AppendOutcome;
 use crate::fitness::Standing;
@@ -94,8 +97,10 @@ impl From<&AppendEntriesRequest<TypeConfig>> for AppendCall {
 }
 
 impl From<AppendCall> for AppendEntriesRequest<TypeConfig> {
-    /// Ignores a commit of a later leader than the sender, which versions up to 0.3.0 may send (`docs/design/raft.md`,
-    /// "Version of openraft").
+    /// Ignores a commit of a later leader than the sender, which versions up to 0.3.0 may send. Their openraft
+    /// (0.10.0-alpha.37) checks that it leads, and then reads the commit. If it is deposed and elected again in between, it
+    /// sends its old vote with the new commit. A follower that missed both elections would apply replaced entries. The
+    /// simulation has one thread, and cannot show this race.
     fn from(append: AppendCall) -> Self {
         let vote = Vote::from(append.vote);
         Self {

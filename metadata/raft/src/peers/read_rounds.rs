@@ -9,6 +9,8 @@
 //!
 //! Every later leader has all of these entries. Reads that arrive during a round wait for the next one, and share it.
 //! The running round may have been confirmed before a write that the read has to see.
+//!
+//! A learner counts as a peer: it may have shown an entry that the leader has yet to apply.
 
 use crate::network::PeerLinks;
 use crate::replicated_log::LogError;

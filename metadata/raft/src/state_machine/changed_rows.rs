@@ -2,6 +2,8 @@
 //!
 //! They lead from one digest of the store to another. Whatever changes the store past them, such as a restart or a
 //! loaded snapshot, shows as a digest that does not match. They then begin again, and the next snapshot has to scan.
+//!
+//! A journal on disk would save that scan, but add a write to every batch. The log grows while a scan runs.
 
 use crate::storage::snapshot::{RowChange, change_bytes, decode_changes, put_change};
 use bytes::Bytes;

@@ -2,7 +2,10 @@
 //!
 //! Only a server can do this, because ETags are sealed and `apply` opens nothing. The server puts the version that it
 //! has seen into the command as [`ExpectedVersion`], and `apply` compares it. If several writers expect the same
-//! version, only one finds it (`docs/design/metadata.md`, "Conditional writes and copies by reference").
+//! version, only one finds it.
+//!
+//! An unsealed digest of the ETag would save the read, but would tell anyone who sees the rows which known file an object
+//! is.
 
 use messages::metadata::{EtagMatch, MetadataError, WallTime, WriteCondition};
 use metadata_state::command::ExpectedVersion;

@@ -2,6 +2,10 @@
 //! mirror, named keys.
 //!
 //! Nothing is stored for this. When the last data set version with a note goes, the note goes, too.
+//!
+//! A sender sends everything again when the sites have no version in common. So what arrives with the length and first ETag
+//! of a version that is approved for erasure counts as its copy. If the dates are equal too, this holds for any version of
+//! the key, since operators may be about to approve it.
 
 use super::Transfers;
 use super::held_requests::ApprovedVersion;

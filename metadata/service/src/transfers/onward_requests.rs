@@ -1,4 +1,7 @@
 //! A site answers a request also for where the record has gone from there: its forks, and further sites.
+//!
+//! A site that lacks the record passes the request on, as that of destruction 0. A request lists the sites that it has come
+//! through, so it never loops.
 
 use super::Transfers;
 use super::incoming_requests::IncomingRequest;

@@ -33,8 +33,7 @@ pub struct CopiedVersion {
 }
 
 /// What a key must show for a command to take effect: a compare-and-set on the version id. The proposer has judged
-/// conditions that `apply` cannot judge, since it opens no attributes (`docs/design/metadata.md`, "Conditional writes
-/// and copies by reference").
+/// conditions that `apply` cannot judge, since it opens no attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExpectedVersion {
     /// No version.

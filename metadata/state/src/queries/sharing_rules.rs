@@ -2,7 +2,7 @@
 //!
 //! A shared blob has one data key, so whoever may open one of its references could open them all. That is why only
 //! equal labels share. A reference also costs rows and a wrap, whatever its size, so small or many pieces are cheaper
-//! to write again (`docs/design/metadata.md`, "Conditional writes and copies by reference").
+//! to write again. Their sealed bytes cannot simply be duplicated, because a segment is bound to its blob's id.
 
 use types::size::{ByteCount, MIB};
 

@@ -3,6 +3,9 @@
 //! ```text
 //! "STRTABLE" | CRC-64/NVME of the rest | `types::codec` of it
 //! ```
+//!
+//! A backup after each drain would not do, because operators forget it. Nor would asking the disks: if two have the same
+//! slot, nothing says which had it last.
 
 use crate::apply::{any_group, is_removable_group};
 use crate::checksum::{CHECKSUM, checksum};

@@ -6,6 +6,9 @@
 //! ```
 //!
 //! Nothing is deleted here: a bucket or a data set version that was deleted comes back, closed.
+//!
+//! Changed lifecycle rules are removed: the old rules would delete data, and the new rules may be the reason for the
+//! restore.
 
 use super::bucket_labels::{self, LastLabel};
 use super::bucket_report::{BucketChange, ClosedBecause, RestoredBucket};

@@ -7,6 +7,8 @@
 //! | changes of locks | the last [`MAX_LOCK_CHANGES`](crate::apply::MAX_LOCK_CHANGES) |
 //!
 //! The list has no key of a bucket and no name of a bucket or an object, except for what the documents say.
+//!
+//! Documents are plain text inside the list's seal, because the backup may lack the bucket's later key.
 
 use crate::store::StoreError;
 use crate::store::txn::Rows;

@@ -1,4 +1,7 @@
 //! Rows in sled, the default engine.
+//!
+//! Never read sled backwards. To step left, sled 0.34 seeks a key that ends in four bytes `FF`, and it can loop and panic
+//! on keys with more of them. So sled has no high-water marks.
 
 use super::engine::WriteBatch;
 use super::error::{StoreError, without_panic};

@@ -9,6 +9,9 @@
 //!
 //! Naming a version writes no row for any object. When a key shows something else for the first time after that, the
 //! row that it showed until then is kept.
+//!
+//! A version has an id like a bucket, but no row among the buckets, so every write to it is refused. Its card is a row,
+//! because an object could not be written in the same step as the name, and loaders would take it for a sample.
 
 use super::HeadRow;
 use bytes::Bytes;

@@ -11,6 +11,8 @@
 //! failover.rs     what a promotion would lack
 //! mirror.rs       what a bucket has sent and received; promotion and the way back
 //! ```
+//!
+//! A carrier fetches no pack ahead, because all of that pack could leave after a withdrawal or an erasure.
 
 pub(super) mod equality;
 pub(super) mod failover;

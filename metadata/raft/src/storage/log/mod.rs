@@ -62,7 +62,7 @@ pub(crate) struct LogConfig {
 
 /// Why the log cannot be opened. Only `Disk` may pass by itself. After damage this server knows neither its votes nor
 /// the entries that it has acknowledged. It could vote twice in a term, or count as the holder of an entry that nobody
-/// else has. So it begins a new log only after a snapshot from a leader (`docs/design/raft.md`, "Damaged servers").
+/// else has. So it begins a new log only after a snapshot from a leader (`rebuild.rs`).
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogOpenError {

@@ -8,6 +8,9 @@
 //! ```
 //!
 //! The files of one layer are in order of key, and do not overlap.
+//!
+//! Layers are needed because version ids are random, so a few commits touch every range of keys. A checkpoint of the row
+//! engine would not do: it has names in the clear, and ties all servers to that engine.
 
 use super::is_row_file;
 use bytes::Bytes;

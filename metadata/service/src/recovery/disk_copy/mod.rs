@@ -17,7 +17,13 @@
 //! | `reader.rs` | finds and checks the newest copy for a restore |
 //!
 //! What always holds: the copy has only committed entries. A file is removed only when a newer copy is whole without it.
-//! No write of a client waits for anything here. `docs/design/disk-copy.md` has the reasons.
+//! No write of a client waits for anything here. `docs/design/backup.md` has the reasons.
+//!
+//! The files are replicated and not erasure coded: they are small, and a restore then needs one disk for each.
+//!
+//! A destruction needs a new snapshot without the deleted rows. Until that is complete, the old copy continues under the
+//! old anchor and recovery key. The destruction ends once every disk that answers has removed the old files. The receipt
+//! names the other disks, which are cleared when they return.
 
 pub(crate) mod disks;
 mod format;

@@ -12,6 +12,11 @@
 //!
 //! A deleted row is stored with an empty value until it reaches the last level, so that scans can count deleted rows
 //! (`gaps.rs`). No stored row is empty, since each has a checksum.
+//!
+//! A B-tree would rewrite pages all over its file, because version ids are random.
+//!
+//! Limits: lookups and commits wait while the tree syncs the end of a merge, and lookups also wait while commits wait for a
+//! flush or a merge. A merge needs room for its output: usually less than 1 GiB, at times 4 GiB.
 
 mod background;
 mod files;
