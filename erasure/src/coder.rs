@@ -6,6 +6,8 @@
 //!
 //! A block may be shorter than the others, or empty. The missing bytes count as zeros and cost nothing. Rows need no
 //! memory of their own, and the coefficients of each loss are computed once.
+//!
+//! For so few shards, `reed-solomon-erasure` is faster than `reed-solomon-simd`.
 
 use parking_lot::Mutex;
 use reed_solomon_erasure::galois_8::{self, ReedSolomon};

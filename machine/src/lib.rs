@@ -8,7 +8,25 @@
 //! ```
 //!
 //! Each limit is written down for the smallest machine, and [`Machine`] multiplies it. A [`Machine`] is a plain value,
-//! so a test can run the limits of a large one. docs/design/large-machines.md lists the limits.
+//! so a test can run the limits of a large one. The callers of `scaled` are the limits that grow.
+//!
+//! These limits are fixed. Their rates are calculated, with 1 ms for a read and 5 ms for a commit or a durable write.
+//!
+//! | limit | allows | why that is enough |
+//! | --- | --- | --- |
+//! | 256 commands of a gateway | 51 000 commits/s | the leader applies far fewer |
+//! | 64 data keys in one call for each bucket | 12 800 uploads/s | the same |
+//! | 1024 calls to a metadata server | a million calls/s | a server answers fewer |
+//! | 128 connections to a storage server | 134 GB/s | its link carries less |
+//! | 24 MiB of read-ahead; 2 chunks in flight | 25 GB/s; 1.7 GB/s at 4+2 | one core serves a socket, or an MD5 |
+//! | 120 operations in a disk's ring | 120 000 IOPS | a faster disk answers sooner |
+//!
+//! While nothing is short, a download takes no exclusive lock of ours that all its disk requests share. These locks remain,
+//! and their cost on many cores is not known:
+//! - for the process: tokio's timers (each disk request); the MD5 queue (each 256 KiB); idle chunk buffers, the choice of a
+//!   group and chunk ids (each chunk); known keys and buckets, and the next lookup or commit call (each request);
+//! - for a user or tenant: its rate limit, if it has one (each piece of a transfer);
+//! - for a storage server: its idle connections, and its next short reads and writes (each disk request).
 
 mod memory;
 mod permits;

@@ -1,7 +1,9 @@
 //! MD5 for ETags, from AWS-LC, where it is written in assembly.
 //!
 //! It protects nothing. Its steps depend on one another, so it limits the speed of an upload. The `md-5` crate reaches
-//! four fifths of this speed (`docs/design/data-path.md#md5`).
+//! four fifths of this speed.
+//!
+//! `aws-lc-rs` does not expose MD5. Keep `aws-lc-sys` at the minor version that `aws-lc-rs` uses, or two copies are linked.
 
 #![allow(
     unsafe_code,

@@ -16,7 +16,7 @@
 //! - A read continues while the client takes no bytes. So a paused client keeps no disk waiting, and the memory for
 //!   rebuilding is held as long as the I/O lasts, not as long as the pause.
 //! - While memory is short, a slow client keeps none from others. What it does not take in time is dropped, and is
-//!   looked up and read again when the client continues (docs/design/data-path.md, "Slow readers").
+//!   looked up and read again when the client continues. At worst, half of its data is read twice.
 //! - Dropping a download stops everything that it started.
 
 use crate::KnownBucket;
@@ -55,6 +55,7 @@ const FIRST_WINDOW: usize = 4 * FRAMED_BLOCK_BYTES;
 /// Bytes in flight after the first read. The window grows from there.
 const NEXT_WINDOW: usize = 2 * MAX_READ_BLOCKS * FRAMED_BLOCK_BYTES;
 /// The window doubles up to this size, which keeps fast disks busy and still fits into the processor's cache.
+/// On two cores, half of it makes four streams a twentieth faster, but one stream a seventh slower.
 const USUAL_WINDOW: usize = 8 * MAX_READ_BLOCKS * FRAMED_BLOCK_BYTES;
 /// It has that size at once if the download waits this long for a read: the path is slow, or the disks are busy.
 const SHORT_WAIT: Duration = Duration::from_millis(2);

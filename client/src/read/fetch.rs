@@ -3,8 +3,8 @@
 //! To rebuild a range, only the same block rows of k other shards are read. What always holds: a returned block has the
 //! length that the layout gives it. It was rebuilt from blocks whose checksums matched, or comes from its own disk,
 //! which checked it. In the second case its checksum is not checked again here, because decryption checks its tag,
-//! which proves more. If that fails, the caller gets the block another way ([`ReadPath::Without`];
-//! docs/design/data-path.md, "What proves a segment").
+//! which proves more. If that fails, the caller gets the block another way ([`ReadPath::Without`]).
+//! The extra check would cost 8 % of a GET's processor time. A rebuild needs it to tell which disk is at fault.
 
 use crate::context::ClientContext;
 use crate::error::GetError;

@@ -33,6 +33,7 @@ use tokio::time::Instant;
 use types::{NodeId, ObjectKey};
 
 /// Calls in flight to one server that need not be full. With four, eight readers hardly share a call.
+/// With one, a slow lookup would delay all others.
 const MAX_CALLS: usize = 2;
 /// The same with the full ones, on the smallest machine.
 const MAX_FULL_CALLS: usize = 4;

@@ -5,6 +5,9 @@
 //! ```
 //!
 //! A chunk counts as written only when its write quorum is durable. Nothing is visible before the commit.
+//!
+//! Small objects are not packed into shared chunks. They already share exchanges and syncs, so packing would save at most a
+//! quarter of the processor time. Storing more than 4 KiB in a row would fill every metadata server's log and snapshots.
 
 pub(crate) mod chunk_builder;
 mod chunk_writer;

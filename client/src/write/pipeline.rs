@@ -21,7 +21,8 @@ use types::manifest::CHUNKS_PER_RUN;
 use types::placement::Group;
 use types::profile::{Cut, Profile};
 
-/// How many chunks of one upload are coded and sent while the next one is filled.
+/// How many chunks of one upload are coded and sent while the next one is filled. With four, one stream is up to a twentieth
+/// faster, but 24 uploads through two gateways use 0.81 of slow links instead of 0.93.
 pub(crate) const MAX_CHUNKS_IN_FLIGHT: usize = 2;
 
 /// The full chunks of one upload.

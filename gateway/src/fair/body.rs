@@ -1,4 +1,6 @@
 //! Bodies that are counted piece by piece, and pause while their user is in debt at a ceiling of bytes.
+//!
+//! If a body were charged only when it is admitted, one download could take the whole link.
 
 use super::meter::{Meter, Transfer};
 use bytes::Bytes;

@@ -12,8 +12,8 @@
 //! reporter   tells the metadata leader each second, and applies its answer
 //! ```
 //!
-//! No request waits for the leader, and none takes a lock that all users share. docs/design/fair-shares.md has the
-//! reasons.
+//! No request waits for the leader, and none takes a lock that all users share. A ceiling refuses a request before any
+//! object is looked up, so a storm of refusals costs the metadata servers and the audit nothing.
 
 mod allowance;
 mod body;

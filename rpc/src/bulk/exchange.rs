@@ -2,6 +2,8 @@
 //!
 //! A connection has no task of its own, and no HTTP library with a buffer of its own: the call that uses it writes to TLS
 //! and reads from it. That saves two wake-ups for each exchange, and a copy of each byte of the answer.
+//!
+//! The unbuffered interface of rustls 0.23 would save the receiver one more copy, but add one for the sender.
 
 use super::WRITE_BYTES;
 use super::answer::{Head, TakePiece};

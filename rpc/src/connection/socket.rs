@@ -67,8 +67,8 @@ impl SocketOptions {
     }
 }
 
-/// Gives the connections of this listener Reno, which every process may choose, if the machine's default is BBR. See
-/// `docs/design/links.md#connections`.
+/// Gives the connections of this listener Reno, which every process may choose, if the machine's default is BBR.
+/// A download waits for its slowest connection. With BBR, one stream filled only two thirds of six slow links.
 pub(crate) fn avoid_bbr(listener: &TcpListener) {
     let socket = SockRef::from(listener);
     if socket

@@ -16,7 +16,10 @@
 //! - The kernel gets all the bytes that it asks for, or an error.
 //! - Nothing readable is written to a disk. Messages name no file.
 //!
-//! `docs/design/mount.md` gives the reasons.
+//! A byte is copied four times: from the socket, into its block, into the kernel's page, and to the program. Leaving out the
+//! second copy gains nothing measurable. Direct I/O would save the third, but later epochs and other ranks would lose the page
+//! cache. A `read_ahead_kb` of 1024 needs root. It saves a twelfth of the processor time for large files, and costs as much for
+//! files of a few megabytes.
 
 // For its `eprintln!`, which escapes what could steer a terminal.
 #[macro_use]

@@ -17,6 +17,9 @@
 //!
 //! No address is built in, so only configured addresses are contacted: never AWS's own S3 or STS, and never a cloud's
 //! metadata service. No redirect is followed. A proxy only ever gets a tunnel to an https endpoint, so it reads no request.
+//!
+//! `aws-config` is not used, because it contacts those services by default. `rustls` sends, so a FIPS build uses its module
+//! here too.
 
 // For its `eprintln!`, which escapes what could steer a terminal.
 #[allow(unused_imports, reason = "no later message may miss it")]

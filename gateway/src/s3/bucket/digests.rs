@@ -1,4 +1,6 @@
 //! A listing with the checksums of each object, as a manifest has them. An import compares its source with it.
+//!
+//! Digests of metadata and tags stay in the gateway: a user who may only list could guess short values from them.
 
 use crate::auth::action::LIST_BUCKET;
 use crate::s3::call::Call;

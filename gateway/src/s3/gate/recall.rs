@@ -9,6 +9,9 @@
 //!
 //! What always holds: nothing is answered, recorded or stored on the strength of a recalled bucket until the metadata
 //! servers have confirmed it. A permit asserts this for every call that cannot carry a fence.
+//!
+//! A PUT that needs a named key or new data keys confirms its bucket first: no key may leave under an outdated decision. A
+//! commit that may have taken effect is not decided again. The client is told to repeat its request.
 
 use super::Gate;
 use super::asker::Asker;

@@ -8,6 +8,9 @@
 //!
 //! Uploads that name no kind get the [default of their bucket](super::default_encryption). The other key is mixed into the data keys
 //! in the data path (`seal::binding`); here it is only read, checked and passed on.
+//!
+//! With another key, an ETag must not reveal the bytes. An object's ETag is random. A part's ETag is derived from its
+//! checksum and that key, because a client may send a part twice and name either ETag.
 
 use super::customer_key::{CustomerKey, OBJECT_KEY};
 use super::error::refused_read;

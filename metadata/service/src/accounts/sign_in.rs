@@ -7,6 +7,12 @@
 //!
 //! Invariants: a label comes only from a rule in force, for a person whom the directory has described during this call.
 //! No answer of a gateway counts for that. A ticket gives the role and the label of its login, or nothing.
+//!
+//! Thousands of ranks sign in at once, so a sign-in writes to the log at most once a day for a person (`job_labels.rs`). The
+//! count of sign-outs is read before the directory is asked, so a sign-out in between ends the new session, too.
+//!
+//! If a renewal fails after the provider has answered, the new refresh token is only in the leader's memory. That login ends
+//! if the leader changes before the next attempt, or if the directory is changed or sealed again.
 
 use super::Accounts;
 use super::directories::OpenDirectory;

@@ -6,6 +6,9 @@
 //! is within the half second for which gateways cache keys, or while such a request lasts. Nobody owns that bucket
 //! then, and no later user does either, since user ids are random. [`Accounts::change_owner`] gives it to another
 //! user.
+//!
+//! Giving gateways only the daily keys of Signature Version 4 would still let a thief sign for a day, and sign URLs for
+//! seven.
 
 use super::Accounts;
 use bytes::Bytes;

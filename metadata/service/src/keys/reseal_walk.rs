@@ -2,6 +2,9 @@
 //!
 //! From feature level 8 on, its position is recorded after every round, and a new leader goes on from there. The pages
 //! after that position may have been sealed again already. The walk then finds nothing in them, which is true.
+//!
+//! A walk is proof enough, because rows under a retired key only become fewer. A count would cost each commit a row. Uploads
+//! are walked before objects, because a completion moves parts there without sealing them again.
 
 use crate::walker::Page;
 use futures::future::try_join;

@@ -14,6 +14,12 @@
 //! - A file that differs from its listed checksum never becomes an object.
 //! - Nothing is deleted, and no version stays named, unless every file was found right.
 //! - An object is not deleted if the source may have its file where the scan could not look.
+//!
+//! A version cannot be named on the condition that the bucket is unchanged. So an import compares before and after, and a
+//! version that it then removes may exist for a moment.
+//!
+//! An object of another store is a finding only if it fails again after that store has answered a listing, so an outage
+//! blames no object. Tags that may not be read are no finding, or no version of a public bucket could be named.
 
 mod carry_over;
 mod erased;

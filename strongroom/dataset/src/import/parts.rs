@@ -3,6 +3,9 @@
 //! An interrupted upload stays open. The next run knows it by its stamp, reads the file from its beginning for the
 //! SHA-256, and sends only the parts that the upload lacks or has with another checksum. The gateway completes it only if
 //! the CRC of all parts together is that of the bytes which were hashed.
+//!
+//! The cluster would have to read the object again for a SHA-256, because parts reach any gateway in any order. An upload
+//! without the stamp belongs to another program, and is neither continued nor aborted.
 
 use super::target::{CRC, SOURCE_STAMP, Target, borrowed, crc_of, of_object, stamp_of};
 use crate::findings::FileProblem;

@@ -1,6 +1,9 @@
 //! The data set version in the cluster. Callers repeat a request that has failed.
 //!
 //! A name can be used again, so each line of a batch names the version's identity, and each listing must state it.
+//!
+//! Large files are read by batches too, because a batch can name keys that no URL can, such as `a/../b`. An empty range asks
+//! for a lease alone. The gateway decides it like a read, so there is no second set of rules.
 
 mod ceiling;
 mod entries;

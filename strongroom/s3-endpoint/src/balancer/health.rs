@@ -9,6 +9,8 @@
 //!
 //! A gateway that was left is probed after a pause, and is `Up` again if it answers. How long a request takes never
 //! counts against a gateway: crowded uploads wait for minutes.
+//!
+//! Limit: a gateway that has no connection left for anybody, and sends this client nothing for 4 s, is taken for hung.
 
 use std::time::{Duration, Instant};
 

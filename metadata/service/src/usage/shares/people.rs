@@ -2,6 +2,9 @@
 //!
 //! The role's weight and ceilings go first to its people, and then each person's part to that person's gateways. A gateway
 //! gets the sum. So a person gains nothing by using more gateways.
+//!
+//! Builds can be mixed. A role's sessions at gateways of an earlier build count as one person. Under a leader of an earlier
+//! build, each gateway divides its own part equally.
 
 use super::division::{at_least_one, demand, divide, evenly};
 use messages::shares::{Allotment, Measure, Measures, PersonReport, UserReport};

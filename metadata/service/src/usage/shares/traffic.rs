@@ -1,4 +1,7 @@
 //! Who uses what: the gateways' reports, added up for each user, job and bucket, and for each person. No I/O, and no clock.
+//!
+//! Monitors and support bundles must not learn names. So metrics have ids, and no people. A job gets a number, because a hash
+//! of its name would be easy to guess.
 
 use messages::metadata::WallTime;
 use messages::shares::{
