@@ -16,7 +16,7 @@
 //! and their memory is used again.
 //!
 //! Almost all `unsafe` code of the workspace is in this crate: system calls, and buffers that the kernel reads and
-//! writes. `docs/design/disks.md` has the reasons for the engines' design.
+//! writes.
 
 pub mod buffer;
 pub mod descriptors;

@@ -1,4 +1,4 @@
-//! The engine of a server's background work (`docs/design/jobs.md`).
+//! The engine of a server's background work.
 //!
 //! A [`Job`] is one step, which says whether there is more to do. [`Jobs`] does the rest:
 //!
@@ -18,6 +18,9 @@
 //!
 //! Each job has its own task, so one that hangs holds up no other. A panic in a step ends the process
 //! ([`types::background`]). The crate uses only tokio's clock, and no randomness, so a simulation runs the same jobs.
+//!
+//! A step has no timeout, because a repair may take hours. It must be safe to interrupt wherever it waits, and whatever
+//! must outlive a leader belongs in the rows. A panic is fatal because jobs share memory with requests.
 
 mod budget;
 mod earlier_panic;

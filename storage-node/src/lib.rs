@@ -21,7 +21,7 @@
 //!         -> later its space comes back: with the whole volume, or as a hole in it
 //! ```
 //!
-//! What happens after a fault is in `docs/design/disks.md` and `docs/design/volumes.md`. `tests/it/matrix.rs` has a
+//! What happens after a fault is in `docs/design/disks.md`. `tests/it/matrix.rs` has a
 //! test for each fault.
 
 mod disks;

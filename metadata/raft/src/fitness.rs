@@ -1,4 +1,4 @@
-//! Whether a leader is fit to lead, and who could take over (`docs/design/half-broken.md`). No I/O.
+//! Whether a leader is fit to lead, and who could take over (`docs/design/repair.md`). No I/O.
 //!
 //! A leader gives way only to a voter that is better in the respect in which the leader is unfit, and sound in all others.
 //! So it stays where all are alike.
@@ -7,6 +7,9 @@
 //! day of its expiry, the end of a retention and the lifetime of a certificate. A server alone cannot know that its
 //! clock is wrong. So the leader compares clocks, and the majority is right. A voter that does not answer counts against
 //! the majority.
+//!
+//! The handover writes nothing on the old leader. If its Raft waits for the disk, heartbeats stop and the others elect a
+//! leader.
 
 pub(crate) mod own_standing;
 

@@ -3,6 +3,9 @@
 //! A delete names the disk, the slot and the epoch in which it was decided. If the disk joined the slot later, the
 //! delete is not about the shards that are there now, and is refused. See `docs/design/placement.md`, Epochs and
 //! fencing.
+//!
+//! Refusing puts is not needed for safety, because the commit's epoch protects the data. It saves repairs, and tells a
+//! gateway that its table is old.
 
 use crate::disks::open_disk::queue::DeleteError;
 use std::collections::HashMap;

@@ -7,10 +7,11 @@
 //!
 //! Sealed volumes give space back: holes are punched where dead records lie, and where tombstones lie that are no
 //! longer needed. If only few records of a volume are live, they are moved to the open volume. That requires that
-//! the volume shadows no other.
+//! the volume shadows no other: copies of its tombstones would also kill newer shards with the same keys.
 //!
 //! A volume is *partly read* if neither its footer nor all its blocks could be read when the disk opened. It may hold
 //! shards that its account lacks, and the next opening may find them. So its file stays until the disk lacks no shard.
+//! The comparison that decides this does not see uncommitted uploads.
 
 use crate::format::tombstone;
 use crate::format::volume::VolumeId;

@@ -16,6 +16,9 @@
 //! - No shard gets the end of the open volume's reserved space. So deletes work even when other programs have filled
 //!   the file system.
 //! - A shard is only moved while it lies where the mover has read it.
+//!
+//! Space is reserved with `fallocate`, which is as fast as appending (`cargo xtask bench disk extents`). Zeroing ahead
+//! would write every byte twice. Reusing emptied volumes is faster on a virtual disk, but would never return their space.
 
 mod batch_builder;
 

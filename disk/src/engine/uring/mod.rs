@@ -4,6 +4,9 @@
 //! Other calls run on a thread beside the rings, so that no ring waits for the file system. Syncs have threads of their
 //! own: a long punch delays none, and the kernel would use a thread for them, too. Small writes that are synced at
 //! once are made by the thread that syncs.
+//!
+//! Writes keep their thread, because the kernel serves a ring with a single issuer faster. A machine with many more cores
+//! than disks may need several rings for reads.
 
 mod ring;
 

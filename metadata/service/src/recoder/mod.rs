@@ -1,4 +1,4 @@
-//! The leader's part in recoding (`docs/design/recoding.md`).
+//! The leader's part in recoding (`docs/design/placement.md`).
 //!
 //! | file | job |
 //! | --- | --- |
@@ -13,6 +13,10 @@
 //!
 //! Everything that matters is in rows. A new leader knows nothing of the tasks under way, and learns of them when their
 //! gateways ask again. If two gateways recode one blob, the first switch counts.
+//!
+//! Gateways do the work, because they already have sessions, leases and the write path. The unit is a blob, because
+//! chunks of two profiles differ in length. A walk visits uploads, then versions, then kept heads: rows move only in that
+//! direction. An operator's rate limit holds on average over the disks, not for each disk at each moment.
 
 mod class_changes;
 mod endings;

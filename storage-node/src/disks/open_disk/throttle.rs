@@ -12,6 +12,10 @@
 //! Pauses have a maximum, so that background work makes progress under any load.
 //!
 //! Shards are rebuilt and moved in lanes of their own, without pauses. A chunk with no shard to spare waits for nothing.
+//!
+//! Rebuilding whole shards makes the p99 of small GETs five times as high, even with longer pauses. Priorities do not
+//! help: a thread of low priority would starve, and flash usually has no I/O scheduler. Reads by other storage servers
+//! are not client requests, or servers that heal a disk together would throttle each other.
 
 use parking_lot::Mutex;
 use std::pin::pin;

@@ -18,6 +18,10 @@
 //! After a failed write or sync, nobody knows what the device holds, and another sync could succeed without having
 //! written anything. So nothing more is written, and all waiting requests are refused. What was acknowledged before
 //! can still be read.
+//!
+//! Without writing ahead, a disk loses a third of its throughput. Writing ahead batches that are not full would double
+//! the syncs. A batch that is written ahead has only new shards under new keys: the order of other records matters, and a
+//! power cut may keep any part of what is not synced.
 
 use crate::disks::open_disk::OpenDisk;
 use crate::disks::open_disk::queue::{QueuedRequest, WriteQueue, WriteRefusal};

@@ -3,6 +3,8 @@
 //! A chunk id that is issued and not leased is committed or dead for good. Once its shard was found as it should be, only
 //! three things change that: a delete task, which needs no comparison; damage, which reads and the scrub find; and a shard
 //! that arrives late, which makes the number of such shards rise. This module does no I/O.
+//!
+//! A deletion in the same slot and hour can hide a late shard. The next full comparison finds it.
 
 use crate::node::InventoryEntry;
 use messages::upkeep::ChunkCoverage;

@@ -1,8 +1,7 @@
 //! Reads that tasks submit themselves: a ring without a thread.
 //!
 //! A small read that goes to the ring's thread and back waits longer for the two threads than for the disk. So the task
-//! that reads enters the kernel itself, and the runtime's reactor reports completions
-//! (`docs/design/disks.md`, Engines):
+//! that reads enters the kernel itself, and the runtime's reactor reports completions:
 //!
 //! ```text
 //! task --table--> waiting --whoever submits--> kernel --ring is readable--> reader --table--> answered

@@ -6,8 +6,9 @@
 //! ```
 //!
 //! Healing only decides which moves begin and which go on. They are the moves of `slot_moves.rs`, so the absent disk
-//! stays the member until another disk has a verified copy of the whole slot. `docs/design/healing.md` gives the
-//! reasons.
+//! stays the member until another disk has a verified copy of the whole slot. `docs/design/repair.md` gives the
+//! reasons. Besides, a move changes one row for each slot, where swapping the member first would record millions of runs
+//! as missing. Targets are spread over servers, because each receives k times the bytes that it writes.
 //!
 //! | file | job |
 //! | --- | --- |

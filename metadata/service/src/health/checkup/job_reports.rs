@@ -1,4 +1,6 @@
 //! The leader collects the records of all servers' jobs.
+//!
+//! An error may name a file or an address, so only operators get its text. The checkup has only a failing job's name.
 
 use crate::health::Health;
 use futures::future::join_all;

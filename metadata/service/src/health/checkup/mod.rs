@@ -1,7 +1,8 @@
 //! The checkup: the leader finds out now whether every gateway can write and read, and whether every metadata server
-//! keeps up (`docs/design/verdict.md`).
+//! keeps up (`docs/design/repair.md`).
 //!
 //! Nothing is probed while nobody asks. The leader proposes nothing for a checkup; each gateway renews its session.
+//! A probe stores no object, which would need a bucket, a key, usage and audit records, and would leave dead shards.
 //!
 //! | file | job |
 //! | --- | --- |

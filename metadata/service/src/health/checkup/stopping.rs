@@ -1,6 +1,10 @@
 //! Decides whether servers may stop now. `server may-stop`, `maintenance`, `upgrade` and `deploy` all ask this.
 //!
 //! Only what the stop itself would harm counts. So a server that is away already may always stop.
+//!
+//! A harm is unavoidable if one server causes it even in a healthy cluster, as the only gateway does. Commands that
+//! restart servers wait for avoidable harms to end, and only print the others. They send the disks that do not serve or
+//! are still being compared, because the leader notices an absence only after 15 s.
 
 use crate::fleet::disks_of_servers::disks_of_removed_servers;
 use crate::fleet::healing::Maintenances;

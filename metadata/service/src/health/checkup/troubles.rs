@@ -1,4 +1,4 @@
-//! Who is to blame for what servers complain about (`docs/design/half-broken.md`). No I/O.
+//! Who is to blame for what servers complain about (`docs/design/repair.md`). No I/O.
 //!
 //! A complaint about a link has two ends. The server with the most such links is blamed for all of them, then the next one.
 //! A link counts as cut only if its far end was known to run meanwhile: a server that is down is no trouble of a link, and

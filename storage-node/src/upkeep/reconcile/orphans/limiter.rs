@@ -7,6 +7,10 @@
 //! A day means 24 hours in which the process runs, so nobody can shorten it by changing a clock. If the file is
 //! missing or damaged, counting starts again, and waiting orphans are found again. `docs/reference/formats/storage.md` draws
 //! every byte.
+//!
+//! It is all or none, because deleting up to the limit would take the same chunks from every disk. The minimum covers one
+//! interrupted upload: operators who were asked after each would soon agree without looking. A process that restarts more
+//! than once an hour counts too little time, and asks early.
 
 use crate::disks::open_disk::state_file;
 use crate::format::fields::{FieldReader, FieldWriter};
