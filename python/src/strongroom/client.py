@@ -176,6 +176,9 @@ class Client:
 
         Items are `bytes`. With `into`, they are `memoryview`s of the caller's memory: of a buffer
         for each item, or of what a function such as `Buffers()` returns for the item's size.
+
+        The function may be called from several threads, and again if a connection breaks inside an
+        item. After an error, buffers may be partly written.
         """
         ahead = 0
         if self._connections > 1 and not isinstance(items, str):
@@ -213,6 +216,8 @@ class Client:
         """The same one after the other, as they arrive. There may be any number of them.
 
         Threads read up to `read_ahead` further items while the caller uses the earlier ones.
+
+        That number is rounded up to whole requests. Memory also holds the request that is in use.
         """
         if missing not in ("raise", "mark"):
             raise ValueError(f"missing={missing!r}: it is 'raise' or 'mark'")

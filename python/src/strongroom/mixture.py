@@ -49,6 +49,10 @@ class Mixture(Source[Any]):
     An epoch has `length` samples: by default, as many as the sources together. A source repeats
     no sample before it has given all others, and goes on in the next epoch where it stopped.
     With `numbered`, a sample is a pair: the number of its source, and the source's sample.
+
+    Changes apply from the loaded position on. If the epoch is now shorter than that, the next epoch
+    begins. A source that has moved and also has new files is recognised only if its folder has the
+    same name.
     """
 
     _changed_splits = 0

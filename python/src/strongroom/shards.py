@@ -47,6 +47,9 @@ class Shards(IndexedSource[Sample]):
     A sample is a dictionary: `{"__key__": "000042", "jpg": b"…", "cls": b"7"}`. `python -m
     strongroom index s3://BUCKET/PREFIX/` finds the samples once and for all. Without it, every data
     set reads all shards from front to back when it is made.
+
+    It reads v7, ustar, pax and GNU tar, links within a shard, and sparse files of up to 4 GiB.
+    Extensions are returned in lower case.
     """
 
     def __init__(

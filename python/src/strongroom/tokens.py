@@ -47,6 +47,11 @@ class Tokens(IndexedSource[Any]):
     Megatron, LitData and datatrove say where.
 
     With `run`, a shuffled epoch keeps so many neighbouring windows together. A run is one read.
+
+    Files of only tokens end in .bin, .raw, .tok, .tokens, .ds, .dat or .npy; `dtype=">u2"` reads
+    big-endian files. Arrays of several dimensions are read row by row. Megatron's prefix needs no
+    `.bin`. The readers of LitData and datatrove drop the end of each chunk or file, so their
+    windows begin at other positions.
     """
 
     def __init__(

@@ -36,6 +36,10 @@ class Writer(FileSystemWriter):
 
     `keep=3` then deletes all but the three newest checkpoints in the same folder whose names differ
     from its own only in their numbers. The other options are those of `FileSystemWriter`.
+
+    A contiguous CPU tensor of 512 KiB or more is sent without a copy. That needs a planner that
+    looks values up as `DefaultSavePlanner` does, no extensions, and no
+    `single_file_per_rank=False`. With `async_save`, tensors of a GPU qualify too.
     """
 
     fs: Any

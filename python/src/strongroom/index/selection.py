@@ -1,4 +1,9 @@
-"""Files that a program names: by a list of keys, by patterns, or by both."""
+"""Files that a program names: by a list of keys, by patterns, or by both.
+
+Each file is read once. An entry that matches nothing is an error. The exact name of a file or
+folder is never a pattern. Each process lists the folder of a pattern, uses its index, and scans
+only the files that the index lacks.
+"""
 
 from __future__ import annotations
 

@@ -34,6 +34,10 @@ class Lines(IndexedSource[Any]):
     `prefix` is a folder, or one file. Without an index, every data set reads all files from front
     to back when it is made. Files that are compressed with gzip or zstd are shuffled by file and in
     a buffer.
+
+    Compressed files end in .gz, .gzip, .zst or .zstd, and are skipped if the folder also has them
+    decompressed. zstd needs Python 3.14, `backports.zstd`, `zstandard` or pyarrow. Its window may
+    have 2 GiB, or 128 MiB with pyarrow.
     """
 
     _compressed: _Compressed | None = None

@@ -29,6 +29,8 @@ class MDS(IndexedSource[dict[str, Any]]):
 
     `prefix` is a folder with an `index.json`, or one shard. Pickled columns can run any code, so
     they are read only with `allow_unsafe_types`.
+
+    Shards may be compressed with gz, bz2, zstd, br (needs `brotli`) or snappy (`python-snappy`).
     """
 
     def __init__(

@@ -37,6 +37,12 @@ class Rows(IndexedSource[dict[str, Any]]):
     it, or with `partitions`. The shuffled order takes `run` rows from each of `streams` in turn.
     With `run` as the batch size and `streams` as ranks times workers, each row group is read by one
     process only.
+
+    Files end in .parquet, .parq, .pq, .arrow, .arrows, .feather or .ipc. Unlike in pyarrow, folders
+    in the prefix are partitions too, and a column in the file overrides a partition of that name.
+
+    Without an index, an Arrow stream costs up to one request for each record batch at the start. In
+    order 1, a process caches 320 MiB, or the row groups of its last 256 rows if these are larger.
     """
 
     def __init__(

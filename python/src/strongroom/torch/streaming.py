@@ -62,6 +62,10 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     `on_error` says what becomes of a sample that fails to decode: "raise", "skip" it in its batch,
     or "replace" it with a random one. All other samples keep their positions. `on_erased` says the
     same of a sample that operators have erased, and `erased` counts those samples.
+
+    No policy hides errors of the store, a damaged Parquet file, `MemoryError`, `ConnectionError`,
+    `TimeoutError`, or 16 substitutes that fail in a row. In a mixture, a substitute may come from
+    another source.
     """
 
     on_erased: OnError = "raise"
@@ -221,6 +225,9 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     def take_new_files(self) -> None:
         """Adds the files that the sources' folders have got, to the rest of this epoch and to all
         later ones. Every rank calls it at the same step, outside a loop.
+
+        It raises `ChangedDataError` if a file of the run was changed or removed. In this epoch,
+        token windows at the border of a new file may be cut differently than in later epochs.
         """
         self._check_counted()
         order, before, steps = self._order(), self._samples(), len(self.share)

@@ -3,6 +3,8 @@
 Lightning ends an epoch after `len(loader)` batches, and a checkpoint holds how many it has counted.
 After a resume with other ranks or another batch size, that count is wrong. Too high, it cuts the
 epoch short. Too low, the epoch ends without validation and without its last optimizer step.
+
+After the count is corrected, the first optimizer step may accumulate fewer batches.
 """
 
 from __future__ import annotations
