@@ -1,4 +1,4 @@
-//! Probes: this gateway tries a write and a read when the leader asks whether it works (`docs/design/verdict.md`).
+//! Probes: this gateway tries a write and a read when the leader asks whether it works (`docs/design/repair.md#probes`).
 //!
 //! ```text
 //! its own listeners --> renew the session --> read the groups --> write a block to each disk of one group, and read it back

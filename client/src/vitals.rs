@@ -1,4 +1,4 @@
-//! A gateway or a storage server tells the leader what it notices in its own work (`docs/design/half-broken.md`).
+//! A gateway or a storage server tells the leader what it notices in its own work (`docs/design/repair.md#gray-failures`).
 
 use crate::{RemoteMetadata, StorageNodes};
 use messages::jobs::JobRecord;

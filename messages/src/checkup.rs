@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The calls belong to [`MetadataService`](super::MetadataService) and [`UpkeepService`](super::UpkeepService).
-//! docs/design/verdict.md explains the whole.
+//! docs/design/repair.md#probes explains the whole.
 
 use super::jobs::FailingJob;
 use super::shard_store::PutError;

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The calls belong to [`AdminService`](super::AdminService) and [`UpkeepService`](super::UpkeepService).
-//! docs/design/healing.md explains the whole.
+//! docs/design/repair.md#healing explains the whole.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What servers say about their background jobs (`docs/design/jobs.md`).
+//! What servers say about their background jobs (`docs/design/repair.md#jobs`).
 //!
 //! Storage servers and gateways send their records with their [vitals](super::trouble::Vitals). The leader asks the
 //! metadata servers for theirs.

@@ -4,7 +4,7 @@
 //! operator --RecodeGoal--> a walk fills the queue --RecodeTask--> gateway --RecodedBlob--> the blob's row
 //! ```
 //!
-//! The calls of gateways belong to [`MetadataService`](super::MetadataService). docs/design/recoding.md explains the
+//! The calls of gateways belong to [`MetadataService`](super::MetadataService). docs/design/placement.md#recoding explains the
 //! whole.
 
 use super::healing::Progress;

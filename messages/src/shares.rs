@@ -6,7 +6,7 @@
 //!                                  `--ShareOverview--> `strongroom top`, metrics
 //! ```
 //!
-//! The calls belong to [`UsageService`](super::UsageService). docs/design/fair-shares.md explains the whole.
+//! The calls belong to [`UsageService`](super::UsageService). docs/design/data-path.md#fair-shares explains the whole.
 
 use super::usage::LimitChange;
 use serde::{Deserialize, Serialize};

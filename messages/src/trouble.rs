@@ -1,4 +1,4 @@
-//! Trouble: a volume, a process or a link that is only half broken (`docs/design/half-broken.md`).
+//! Trouble: a volume, a process or a link that is only half broken (`docs/design/repair.md#gray-failures`).
 //!
 //! ```text
 //! every server --Vitals: what it notices in its own work--> leader --Trouble: who is to blame--> status, events, metrics

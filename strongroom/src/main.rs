@@ -38,7 +38,7 @@ use mimalloc::MiMalloc;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-/// Faster than glibc's allocator, which faults in each page of a large buffer again: `docs/design/data-path.md#memory`.
+/// Faster than glibc's allocator, which faults in each page of a large buffer again.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

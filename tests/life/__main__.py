@@ -1,6 +1,6 @@
 """`cargo xtask life`: two sites of real processes live through random steps, and are judged.
 
-docs/design/life.md explains it. The parts, from the top:
+tests/README.md#life explains it. The parts, from the top:
 
     runs, worker   start each life in namespaces of its own
     story          draws the steps of a seed, repeats them, and shortens them

@@ -26,7 +26,7 @@ const TORCHRUN: [&str; 5] = [
     "--local-addr=127.0.0.1",
     "--nproc-per-node=2",
 ];
-/// The longest wait for samples, after the loss of a leader: two election timeouts, as docs/design/raft.md promises.
+/// The longest wait for samples, after the loss of a leader: two election timeouts, as docs/design/metadata.md#raft promises.
 const LONGEST_WAIT_SECONDS: &str = "4";
 /// A new cluster counts its buckets before it makes versions of them.
 const COUNTS_WITHIN: Duration = Duration::from_secs(60);

@@ -1,4 +1,4 @@
-//! Recoding: this gateway gives stored blobs another profile, as the leader asks (`docs/design/recoding.md`).
+//! Recoding: this gateway gives stored blobs another profile, as the leader asks (`docs/design/placement.md#recoding`).
 //!
 //! ```text
 //! ask for tasks --> read the sealed segments, verified --> cut and code them anew --> store every shard --> switch

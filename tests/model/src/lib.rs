@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The tests remove one rule at a time, and the search must find the loss. With all rules, it must find none.
-//! `docs/design/testing.md` explains what the model covers.
+//! `tests/README.md` explains what the model covers.
 //!
 //! The model does no I/O and shares no code with the system.
 

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A GET of a few kilobytes costs more for HTTP, its signature and its lookup call than for its bytes. Here they are
-//! shared. docs/training/batch.md describes the call.
+//! shared. docs/reference/calls.md describes the call.
 //!
 //! What is found to be missing before the answer begins has the status of a GET. Later the connection breaks: a tar
 //! that ends early looks complete to some readers.

@@ -1,4 +1,4 @@
-//! Recoding: gives stored blobs another profile (`docs/design/recoding.md`).
+//! Recoding: gives stored blobs another profile (`docs/design/placement.md#recoding`).
 //!
 //! ```text
 //! walks.rs, or another command --> queue.rs --a gateway writes new runs--> switch.rs --> retired.rs --> reclaim
