@@ -8,7 +8,8 @@
 //! ```
 //!
 //! Each limit is written down for the smallest machine, and [`Machine`] multiplies it. A [`Machine`] is a plain value,
-//! so a test can run the limits of a large one. The callers of `scaled` are the limits that grow.
+//! so a test can run the limits of a large one. Most limits that grow call `scaled`. Connections and memory budgets follow
+//! the memory instead, and the threads for MD5 follow the cores.
 //!
 //! These limits are fixed. Their rates are calculated, with 1 ms for a read and 5 ms for a commit or a durable write.
 //!

@@ -38,7 +38,8 @@ use mimalloc::MiMalloc;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-/// Faster than glibc's allocator, which faults in each page of a large buffer again.
+/// Faster than glibc's allocator, which faults in each page of a large buffer again. jemalloc gains nothing clear, and
+/// tcmalloc needs C++ for a gain within the noise.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

@@ -12,6 +12,8 @@
 //!
 //! A PUT that needs a named key or new data keys confirms its bucket first: no key may leave under an outdated decision. A
 //! commit that may have taken effect is not decided again. The client is told to repeat its request.
+//!
+//! A PUT that only the changed bucket refuses is refused after its body was read, even with `Expect: 100-continue`.
 
 use super::Gate;
 use super::asker::Asker;

@@ -5,7 +5,8 @@
 //! ```
 //!
 //! Everything before the content of the file is read into memory, up to [`MAX_HEAD_BYTES`]. The file is a stream that
-//! never reads ahead, so a client cannot fill the memory before its signature is checked.
+//! never reads ahead, so a client cannot fill the memory before its signature is checked. The crate `multer` would buffer
+//! whatever a client has sent.
 
 use crate::http::body_error::BodyError;
 use crate::s3::protocol::error::body_error;
