@@ -464,7 +464,8 @@ service! {
         /// Raises the feature level permanently: to this one, or to the highest that every metadata server knows.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn raise_level(to: Option<u32>) -> FeatureLevels;
-        /// Begins a backup with this name on the leader's machine, or continues it. Returns the leader.
+        /// Begins a backup with this name on the leader's machine, or continues it. Returns the leader. The folder comes from
+        /// the leader's configuration, never from the caller.
         #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
         fn begin_backup(name: String) -> NodeId;
         /// The progress of a backup that this server began. The backup is aborted when another server becomes the

@@ -265,7 +265,7 @@ service! {
         ///
         /// A disk must wait for the answer to a report of a repair before it reports the same shard as bad, and the
         /// other way round. If the task exists already, this report changes nothing, and an older report of a repair
-        /// that arrives later would end the task (docs/design/repair.md).
+        /// that arrives later would end the task.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
         fn report_bad(disk: DiskId, shards: Vec<ShardKey>) -> ();
         /// Which chunk ids of a group are in use, from `from` on. Linearizable.

@@ -24,8 +24,8 @@
 //! Only the backup and the notes of storage servers tell how many restores there were. If somebody restores a backup,
 //! and then an older one without the notes, both get the same incarnation. Their times tell them apart.
 //!
-//! Counters start at the seconds since 1970 times 65 536, which works until 2106. Two restores overlap only if more than 65
-//! 536 ids of a kind were issued each second in between. Asking the disks for the highest ids would need all disks, and
+//! Counters start at the seconds since 1970 times 65 536, which works until 2106. Two restores overlap only if more than
+//! 65 536 ids of a kind were issued each second in between. Asking the disks for the highest ids would need all disks, and
 //! would miss ids that no disk holds.
 
 use crate::apply::{forget_outages, forget_server_certificates, reopen_group};

@@ -2,7 +2,8 @@
 //!
 //! Layers of changes are merged among themselves, so that they stay few. They are merged into the base a few files at a
 //! time, and a manifest follows each step. So that merge needs no room for a second base, and a restart loses one step.
-//! Files of the base that no change touches stay as they are.
+//! Files of the base that no change touches stay as they are. Each manifest in between is valid, because the changes stay
+//! until the end, and applying them twice changes nothing.
 
 use super::manifest::{MergePosition, bytes_of};
 use super::{

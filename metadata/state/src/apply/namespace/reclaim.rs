@@ -5,8 +5,8 @@
 //! ```
 //!
 //! Once a blob is condemned nobody may read it any more, and its inline bytes go at once. A run's row stays until every
-//! slot has removed the run and no lease covers its chunk ids, so that no commit can use them again
-//! (`docs/design/placement.md`, "Runs and write leases"). The blob's row stays until its runs are gone and none of its
+//! slot has removed the run and no lease covers its chunk ids, so that no commit can use them again: the deletes
+//! would remove the data of a delayed commit. The blob's row stays until its runs are gone and none of its
 //! wraps is valid, so that the blob cannot be committed again. A replaced disk delays nothing: the slot's new disk
 //! answers for it.
 
