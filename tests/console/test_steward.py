@@ -11,7 +11,7 @@ from pathlib import Path
 import deliveries
 import pytest
 from deliveries import MARKUP, SCRIPT
-from desk import CA, Desk, Keyboard, Mouse
+from desk import CA, LABEL, Desk, Keyboard, Mouse
 from life import provider
 from life.s3 import NOBODY, S3, Keys
 from life.site import until
@@ -77,7 +77,7 @@ def take_in(desk, steward):
     sums = "The supplier\u2019s checksums"
     steward.fill({sums: "january.sums", "Data set": "coastline", "Card": "hostile.md"})
     steward.press("Import")
-    steward.sees("v1 was not named", "notes.txt", "different")
+    steward.sees("v1 was not named", "notes.txt", "different", f"your key: {LABEL}")
     steward.look("findings")
     notes.write_bytes(right)
     steward.press("Import")

@@ -2,7 +2,10 @@
 
 use super::s3_client::{S3Client, refusal};
 use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use reqwest::Method;
+use reqwest::header::HeaderMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -10,6 +13,18 @@ use std::str::FromStr;
 pub struct Location {
     pub bucket: String,
     pub prefix: String,
+}
+
+/// In the response to a read, once labels have names. A name beyond ASCII is encoded as in RFC 2047.
+pub fn label_name(headers: &HeaderMap) -> Option<String> {
+    let label = headers.get("x-strongroom-label")?.to_str().ok()?;
+    match label
+        .strip_prefix("=?UTF-8?B?")
+        .and_then(|it| it.strip_suffix("?="))
+    {
+        Some(encoded) => String::from_utf8(STANDARD.decode(encoded).ok()?).ok(),
+        None => Some(label.to_owned()),
+    }
 }
 
 impl Location {
@@ -60,9 +75,8 @@ impl Location {
         made.with_context(|| format!("making the bucket {}", self.bucket))?;
         let head = client.prepare(Method::HEAD, &self.bucket).send().ok();
         let label = head
-            .as_ref()
-            .and_then(|head| head.headers.get("x-strongroom-label"));
-        let label = label.map(|label| format!(": {}", String::from_utf8_lossy(label.as_bytes())));
+            .and_then(|it| label_name(&it.headers))
+            .map(|it| format!(": {it}"));
         eprintln!(
             "made the bucket {}, with the label of your key{}",
             self.bucket,

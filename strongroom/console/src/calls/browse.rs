@@ -5,8 +5,7 @@ use anyhow::{Context, Result};
 use axum::body::Body;
 use axum::http::Method;
 use axum::response::Response;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use cli::client::location::label_name;
 use cli::client::s3_client::refusal;
 use futures::{StreamExt, stream};
 use host::capture::Output;
@@ -78,19 +77,9 @@ pub(super) fn label(bucket: &BucketName, key: Option<String>) -> Result<Value> {
     let numbers = headers.get("x-strongroom-label-numbers");
     let numbers =
         numbers.context("the gateway runs an earlier build, which does not tell the label")?;
-    let label = headers
-        .get("x-strongroom-label")
-        .unwrap_or(numbers)
-        .to_str()?;
-    Ok(
-        match label
-            .strip_prefix("=?UTF-8?B?")
-            .and_then(|it| it.strip_suffix("?="))
-        {
-            Some(encoded) => json!(String::from_utf8(STANDARD.decode(encoded)?)?),
-            None => json!(label),
-        },
-    )
+    Ok(json!(
+        label_name(&headers).as_deref().unwrap_or(numbers.to_str()?)
+    ))
 }
 
 impl DatasetCall {
