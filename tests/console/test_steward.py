@@ -17,7 +17,7 @@ from life.s3 import NOBODY, S3, Keys
 from life.site import until
 from playwright.sync_api import expect
 
-SCREEN = {"viewport": {"width": 1280, "height": 720}}
+SCREEN = {"viewport": {"width": 1280, "height": 920}}
 BUCKET = {"Bucket": "coastline"}
 NOTES = {"Bucket": "coastline--v1", "Key": "notes.txt"}
 

@@ -23,8 +23,12 @@ export function receipt(values) {
         h(
           'article',
           { class: 'printed' },
-          h('h3', {}, icon('good'), ` The signature is valid by ${values.by}`),
-          h('pre', { class: 'text' }, h('code', {}, values.text)),
+          h('h3', {}, icon('good'), ` The signature is valid, checked against ${values.by}`),
+          h(
+            'pre',
+            { class: 'text' },
+            values.text.split('\n').map((line) => h('code', {}, line)),
+          ),
         ),
         h(
           'p',

@@ -44,7 +44,7 @@ function charts({ files, next }) {
   )
   if (kinds.length > 6) kinds.push(['others', kinds.splice(5).flatMap(([, some]) => some)])
   const sizes = [...SIZES, Infinity].map((below, at) => [
-    at < SIZES.length ? `under ${bytes(below).replace('.0', '')}` : 'larger',
+    at < SIZES.length ? `${bytes(SIZES[at - 1] ?? 0)} – ${bytes(below)}`.replaceAll('.0', '') : 'larger',
     files.filter(({ size }) => size < below && size >= (SIZES[at - 1] ?? 0)),
   ])
   const bar = ([name, some]) => [name, some.length, bytes(some.reduce((sum, it) => sum + it.size, 0))]

@@ -44,7 +44,7 @@ function leave(why) {
   unwatch()
   forgetTables()
   document.getElementById('dialog').close()
-  document.getElementById('main').replaceChildren()
+  for (const id of ['main', 'notice', 'dialog']) document.getElementById(id).replaceChildren()
   redraw()
 }
 
