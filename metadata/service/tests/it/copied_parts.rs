@@ -194,8 +194,9 @@ async fn as_many_pieces_as_may_be_shared() {
     let fat = gateway.begin_upload("fat").await;
     for number in 1..=256 {
         let checksum = Checksum {
+            algorithm: types::attributes::ChecksumAlgorithm::XxHash128,
+            kind: types::attributes::ChecksumKind::Composite,
             value: vec![7; 64],
-            ..checksums(number).remove(0)
         };
         let mut part = gateway.part("fat", fat, number, MIB).await;
         part.checksums = vec![checksum; 8];
