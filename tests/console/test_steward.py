@@ -86,7 +86,11 @@ def take_in(desk, steward):
     steward.sees(MARKUP, "verified against")
 
     steward.go("Take in a delivery")
-    steward.fill({"Folder": "february", sums: "february.sums", "Version": "v2", "Card": "card.md"})
+    steward.fill({"Folder": "~/february", sums: "february.sums"})
+    steward.press("Import")
+    steward.sees("v1 exists, so nothing was changed")
+    expect(steward.main).not_to_contain_text("Replaced")
+    steward.fill({"Version": "v2", "Card": "card.md"})
     steward.activate(steward.main.get_by_role("checkbox"), "Space")
     steward.press("Import")
     steward.press("Import and delete")

@@ -44,7 +44,7 @@ struct ImportState {
 /// An empty path is the folder in which the console was started.
 pub(super) fn folder(path: &str) -> Result<Value> {
     let mut path = Path::new(".")
-        .join(path)
+        .join(with_home(path))
         .canonicalize()
         .context("opening the folder")?;
     if !path.is_dir() {
@@ -65,6 +65,15 @@ pub(super) fn folder(path: &str) -> Result<Value> {
     entries.sort();
     Ok(
         json!({ "path": path.to_string_lossy(), "is_cut": entries.len() == MAX_SHOWN, "entries": entries }),
+    )
+}
+
+/// As a shell reads `~/`.
+fn with_home(path: &str) -> String {
+    let expanded = path.strip_prefix("~/").zip(std::env::home_dir());
+    expanded.map_or_else(
+        || path.to_owned(),
+        |(rest, home)| format!("{}/{rest}", home.display()),
     )
 }
 
@@ -101,9 +110,9 @@ impl Delivery {
     fn words(&self) -> Result<Vec<String>> {
         let mut words = vec!["import".to_owned(), "--json".to_owned()];
         let options = [
-            ("checksums", &self.checksums),
+            ("checksums", &with_home(&self.checksums)),
             ("tag", &self.tag),
-            ("card", &self.card),
+            ("card", &with_home(&self.card)),
         ];
         for (name, value) in options
             .into_iter()
@@ -113,7 +122,7 @@ impl Delivery {
         }
         words.extend(self.delete.then(|| "--delete".to_owned()));
         // So it is neither an option nor a bucket.
-        let folder = path::absolute(&self.folder).context("choose a folder")?;
+        let folder = path::absolute(with_home(&self.folder)).context("choose a folder")?;
         words.extend([
             folder.to_string_lossy().into_owned(),
             format!("s3://{}", self.bucket),

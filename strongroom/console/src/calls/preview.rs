@@ -79,13 +79,12 @@ impl Extent {
 fn beginning(bytes: &[u8], is_cut: bool, form: Form) -> Result<Value> {
     // The cut may go through a character.
     let mut ends = (0..if is_cut { 4 } else { 1 }).map(|cut| bytes.len().saturating_sub(cut));
-    let text = ends
-        .find_map(|end| decode_text(&bytes[..end]).ok())
-        .filter(|it| !it.contains('\0'));
-    let text = text
-        .context("it is no text in UTF-8 or UTF-16")?
-        .replace("\r\n", "\n")
-        .replace('\r', "\n");
+    let decoded = ends.find_map(|end| decode_text(&bytes[..end]).ok());
+    // Excel saves in a code page that the file does not name. All but the letters beyond ASCII can be shown.
+    let is_lossy = decoded.is_none();
+    let text = decoded.unwrap_or_else(|| String::from_utf8_lossy(bytes).into_owned());
+    ensure!(!text.contains('\0'), "it is no text");
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let rows = match form {
         Form::Text => Ok(Vec::new()),
         Form::Csv => csv(&text, is_cut),
@@ -97,10 +96,10 @@ fn beginning(bytes: &[u8], is_cut: bool, form: Form) -> Result<Value> {
                 is_cut || rows.len() > ROWS + 1 || rows.iter().any(|it| it.len() > COLUMNS);
             rows.truncate(ROWS + 1);
             rows.iter_mut().for_each(|row| row.truncate(COLUMNS));
-            json!({ "rows": rows, "is_cut": is_cut })
+            json!({ "rows": rows, "is_cut": is_cut, "is_lossy": is_lossy })
         }
         rows => {
-            json!({ "text": text, "is_cut": is_cut, "damage": rows.err().map(|it| it.to_string()) })
+            json!({ "text": text, "is_cut": is_cut, "is_lossy": is_lossy, "damage": rows.err().map(|it| it.to_string()) })
         }
     })
 }
@@ -323,6 +322,10 @@ mod tests {
             beginning(b"{}\n{", false, Form::Lines).unwrap()["damage"],
             "line 2 is no JSON object"
         );
-        assert!(beginning(b"\x89PNG", false, Form::Text).is_err());
+        assert_eq!(
+            beginning(b"M\xfcller", false, Form::Csv).unwrap()["is_lossy"],
+            true
+        );
+        assert!(beginning(b"\x89PNG\r\n\x1a\n\0", false, Form::Text).is_err());
     }
 }

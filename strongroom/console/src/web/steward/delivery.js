@@ -15,7 +15,11 @@ const EMPTY = { folder: '', bucket: '', checksums: '', tag: 'v1', card: '', excl
 const FINDINGS = [
   { title: 'File', value: (it) => visible(it.name) },
   { title: 'Finding', value: (it) => it.finding.replaceAll('_', ' ') },
-  { title: 'Why', value: (it) => it.detail, show: (it) => h('small', {}, visible(it.detail)) },
+  {
+    title: 'Why',
+    value: (it) => it.detail,
+    show: (it) => h('small', {}, visible(it.detail.replace('see --delete', 'tick “Delete” below'))),
+  },
 ]
 
 /** A browser tells no page where a file is, and it may run on another machine. So the console lists the folders. */
@@ -55,12 +59,13 @@ async function choose(values, name, start) {
 }
 
 function line(it) {
+  const word = (path) => (path.startsWith('~/') ? `~/${quoted(path.slice(2))}` : quoted(path))
   const options = [
     ...['checksums', 'tag', 'card'].map((name) => [name, it[name]]),
     ...it.exclude.map((one) => ['exclude', one]),
   ]
-  const given = options.filter(([, value]) => value).map(([name, value]) => ` --${name} ${quoted(value)}`)
-  return `strongroom dataset import ${quoted(it.folder || 'FOLDER')} ${quoted(`s3://${it.bucket || 'NAME'}`)}${given.join('')}${it.delete ? ' --delete' : ''}`
+  const given = options.filter(([, value]) => value).map(([name, value]) => ` --${name} ${word(value)}`)
+  return `strongroom dataset import ${word(it.folder || 'FOLDER')} ${quoted(`s3://${it.bucket || 'NAME'}`)}${given.join('')}${it.delete ? ' --delete' : ''}`
 }
 
 function result({ delivery, is_running, progress, findings, finding_count, notes, summary, failure }) {
@@ -71,6 +76,8 @@ function result({ delivery, is_running, progress, findings, finding_count, notes
       ? ['bad', 'The import is not complete']
       : ['good', 'The import is complete']
   const isDone = level === 'good'
+  // A version that exists is only compared with the folder.
+  const totals = summary?.dry_run ? undefined : summary
   return [
     h(
       'div',
@@ -83,24 +90,25 @@ function result({ delivery, is_running, progress, findings, finding_count, notes
         is_running &&
           h('p', {}, progress ? share(...progress, 'plain', ` of ${bytes(progress[1])}`) : 'Reading the folder…'),
         is_running && h('p', {}, 'You can close this tab. If the console stops, import the folder again: it goes on.'),
+        summary?.dry_run && h('p', {}, `${tag} exists, so nothing was changed.`),
         failure && h('p', {}, visible(failure)),
-        summary?.files >= 0 &&
+        totals?.files >= 0 &&
           h(
             'p',
             {},
-            `${plural(summary.files, 'file')}, ${bytes(summary.bytes)}: ${count(summary.sent_files)} sent, ${count(summary.unchanged_files)} there already.`,
+            `${plural(totals.files, 'file')}, ${bytes(totals.bytes)}: ${count(totals.sent_files)} sent, ${count(totals.unchanged_files)} there already.`,
           ),
-        summary?.replaced_files > 0 && h('p', {}, `Replaced in the bucket: ${count(summary.replaced_files)}.`),
-        summary?.only_in_bucket > 0 &&
+        totals?.replaced_files > 0 && h('p', {}, `Replaced in the bucket: ${count(totals.replaced_files)}.`),
+        totals?.only_in_bucket > 0 &&
           h(
             'p',
             {},
-            `${isDone && delivery.delete ? 'Not in the folder, so deleted unless left out' : 'Only in the bucket'}: ${count(summary.only_in_bucket)}.`,
+            `${isDone && delivery.delete ? 'Not in the folder, so deleted unless left out' : 'Only in the bucket'}: ${count(totals.only_in_bucket)}.`,
           ),
         isDone &&
           !checksums &&
           h('p', {}, 'Unless it is a BagIt bag, nothing shows that the supplier’s folder is complete.'),
-        [...notes, ...(summary?.left_behind ?? []).map((it) => `Left behind: ${it}`)].map((it) =>
+        [...notes, ...(totals?.left_behind ?? []).map((it) => `Left behind: ${it}`)].map((it) =>
           h('p', {}, visible(it)),
         ),
         isDone && h('p', {}, link({ page: 'about', bucket, version: tag }, `Open ${bucket} ${tag}`)),
@@ -168,7 +176,9 @@ export function delivery(_, values) {
         'Import',
         () => (values.delete ? askFirst() : begin()),
         path('folder', 'Folder', { required: true, hint: 'On the machine that runs the console' }),
-        path('checksums', 'The supplier’s checksums', { hint: 'Such as SHA256SUMS, or a table' }),
+        path('checksums', 'The supplier’s checksums', {
+          hint: 'The whole path of a file such as SHA256SUMS, or of a table',
+        }),
         field(values, 'bucket', 'Data set', {
           required: true,
           pattern: '[a-z0-9][a-z0-9.\\-]{1,61}[a-z0-9]',

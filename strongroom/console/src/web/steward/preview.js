@@ -70,11 +70,12 @@ export function preview(file, other) {
   if (kind === 'image' || kind === 'audio') return media(file, kind)
   const answer = ask('text', { of: file, form: other || kind === 'shard' ? 'text' : kind })
   if (!isRead(answer, file)) return problem(answer, 'No preview')
-  const { rows, text, damage, is_cut } = answer.value
+  const { rows, text, damage, is_cut, is_lossy } = answer.value
   const theirs = other && ask('text', { of: other, form: 'text' }).value?.text
   const known = new Set(theirs?.split('\n'))
   const marked = (line) => [known.has(line) ? line : h('mark', {}, line), '\n']
   return [
+    is_lossy && warning('It is neither UTF-8 nor UTF-16, so some letters cannot be shown'),
     damage && warning(`Damaged: ${damage}`),
     rows
       ? grid(rows)

@@ -76,17 +76,17 @@ export function share({ bucket, version }, values) {
       shares.length + others > 0 &&
         h(
           'details',
-          {},
-          h('summary', {}, 'The whole policy, as policy.json'),
+          { class: 'stack' },
+          h('summary', {}, 'The whole policy, and the command that sets it from policy.json'),
           h('pre', { class: 'text' }, h('code', {}, JSON.stringify(policy, null, 2))),
+          command(`aws s3api put-bucket-policy --bucket ${bucket} --policy file://policy.json`),
         ),
-      command(`aws s3api put-bucket-policy --bucket ${bucket} --policy file://policy.json`),
     ),
     section(
       'For the training team',
-      quiet('With their own key or login:'),
+      quiet('With their own key or login, in a folder that has the operators’ ca.pem:'),
       [
-        `export AWS_ENDPOINT_URL=${quoted(endpoint)}${endpoint.startsWith('https') ? ' AWS_CA_BUNDLE=ca.pem' : ''}`,
+        `export AWS_ENDPOINT_URL=${quoted(endpoint)}${endpoint.startsWith('https') ? ' AWS_CA_BUNDLE="$PWD/ca.pem"' : ''}`,
         `aws s3 ls s3://${name}/`,
         `strongroom mount s3://${name} /tmp/${name}`,
       ].map((it) => h('p', {}, command(it))),

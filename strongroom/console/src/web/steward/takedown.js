@@ -66,6 +66,14 @@ function matches(bucket, { entries, not_checked, has_md5, file, not_saved }) {
       command(
         `strongroom destroy begin --reason REASON --erase-list ${file ? 'erase-list.csv' : `FILE --in ${bucket}`} --dry-run`,
       ),
+      entries.some((it) => it.member) && [
+        h(
+          'p',
+          { class: 'why' },
+          'Only the named members go, so name every file of a sample. After the approval and its waiting time, the erasure waits until you rewrite the shards:',
+        ),
+        command(`strongroom dataset redact s3://${bucket}`),
+      ],
     ),
   ]
 }
@@ -76,7 +84,10 @@ export function takedown({ bucket }, values) {
     values.found = await call('match', { bucket, list })
   }
   return [
-    heading('Take down', 'Keys, members of shards, SHA-256 or MD5 sums, as text or CSV'),
+    heading('Take down'),
+    quiet(
+      'Each line has a SHA-256, an MD5, or a key without the data set’s name, such as train/1.jpg. Members of shards need a CSV with the headings key and member.',
+    ),
     dropZone(values, 'Takedown list', match),
     outcome(values),
     values.found && matches(bucket, values.found),
