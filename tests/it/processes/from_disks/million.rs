@@ -55,7 +55,7 @@ async fn no_limit_is_in_the_way() {
     }
     dataset(&["tag", "s3://samples", "v1"]);
     let listed = dataset(&["manifest", "s3://samples", "v1"]);
-    assert_eq!(listed.matches(".txt").count() as u64, objects);
+    assert_eq!(listed.matches(r#""key":"#).count() as u64, objects);
     fs::write(&manifest, listed).unwrap();
 
     hall.run(&["metadata", "backup", "full"]);
