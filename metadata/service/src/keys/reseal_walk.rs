@@ -4,7 +4,6 @@
 //! after that position may have been sealed again already. The walk then finds nothing in them, which is true.
 
 use crate::walker::Page;
-use futures::future::try_join;
 use messages::metadata::MetadataError;
 use messages::usage::{ResealProgress, WalkProgress};
 use metadata_core::Core;
@@ -28,8 +27,6 @@ pub(super) struct ResealWalk {
     key: Arc<BucketKey>,
     resealer: Resealer,
     at: Option<ResealPosition>,
-    /// The last page. It goes into the log while the next one is read and sealed.
-    unwritten: Vec<ResealedRow>,
 }
 
 impl ResealWalk {
@@ -69,7 +66,6 @@ impl ResealWalk {
             key,
             resealer: Resealer::new(bucket_row, keys).ok_or(MetadataError::RowDamaged)?,
             at: Some(at),
-            unwritten: Vec::new(),
         })
     }
 
@@ -80,19 +76,13 @@ impl ResealWalk {
     /// Seals the next page again. After an error the walk must be dropped.
     pub(super) async fn go_on(&mut self, core: &Core) -> Result<Page, MetadataError> {
         if let Some(at) = self.at.clone() {
-            let last = self.write(core);
-            self.at = try_join(last, self.reseal_page(core, at.clone())).await?.1;
-            // Within one long object, the next page would have the same rows.
-            if self.at == Some(at) {
-                self.write(core).await?;
-            }
+            self.at = self.reseal_page(core, at).await?;
         }
         Ok(Page::last_if(self.has_ended()))
     }
 
     /// Records how far the walk is.
     pub(super) async fn record(&mut self, core: &Core) -> Result<(), MetadataError> {
-        self.write(core).await?;
         self.row.position = self.at.as_ref().map(|at| self.key.seal_position(at));
         self.row.at_ms = core.read(cluster_time_ms).await?;
         let (bucket, walk) = (self.bucket, self.row.clone());
@@ -105,24 +95,6 @@ impl ResealWalk {
             core.propose(Command::Namespace(note)).await?;
         }
         Ok(())
-    }
-
-    fn write<'c>(
-        &mut self,
-        core: &'c Core,
-    ) -> impl Future<Output = Result<(), MetadataError>> + use<'c> {
-        let page = ResealRows {
-            bucket: self.bucket,
-            kek_version: self.row.kek_version,
-            rows: std::mem::take(&mut self.unwritten),
-        };
-        async move {
-            if !page.rows.is_empty() {
-                core.propose(Command::Namespace(NamespaceCommand::Reseal(page)))
-                    .await?;
-            }
-            Ok(())
-        }
     }
 
     /// Returns where the walk goes on.
@@ -151,7 +123,14 @@ impl ResealWalk {
         self.row.stale += page.stale.len() as u64;
         self.row.versions += page.versions;
         let stuck = rows.is_empty() && !page.stale.is_empty();
-        self.unwritten = rows;
+        if !rows.is_empty() {
+            let reseal = NamespaceCommand::Reseal(ResealRows {
+                bucket,
+                kek_version,
+                rows,
+            });
+            core.propose(Command::Namespace(reseal)).await?;
+        }
         Ok(page.next.filter(|next| !(stuck && *next == at)))
     }
 }
