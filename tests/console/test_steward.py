@@ -11,13 +11,13 @@ from pathlib import Path
 import deliveries
 import pytest
 from deliveries import MARKUP, SCRIPT
-from desk import CA, Desk, Keyboard, Mouse
+from desk import CA, LABEL, Desk, Keyboard, Mouse
 from life import provider
 from life.s3 import NOBODY, S3, Keys
 from life.site import until
 from playwright.sync_api import expect
 
-SCREEN = {"viewport": {"width": 1280, "height": 720}}
+SCREEN = {"viewport": {"width": 1280, "height": 920}}
 BUCKET = {"Bucket": "coastline"}
 NOTES = {"Bucket": "coastline--v1", "Key": "notes.txt"}
 
@@ -77,7 +77,7 @@ def take_in(desk, steward):
     sums = "The supplier\u2019s checksums"
     steward.fill({sums: "january.sums", "Data set": "coastline", "Card": "hostile.md"})
     steward.press("Import")
-    steward.sees("v1 was not named", "notes.txt", "different")
+    steward.sees("v1 was not named", "notes.txt", "different", f"your key: {LABEL}")
     steward.look("findings")
     notes.write_bytes(right)
     steward.press("Import")
@@ -86,7 +86,11 @@ def take_in(desk, steward):
     steward.sees(MARKUP, "verified against")
 
     steward.go("Take in a delivery")
-    steward.fill({"Folder": "february", sums: "february.sums", "Version": "v2", "Card": "card.md"})
+    steward.fill({"Folder": "~/february", sums: "february.sums"})
+    steward.press("Import")
+    steward.sees("v1 exists, so nothing was changed")
+    expect(steward.main).not_to_contain_text("Replaced")
+    steward.fill({"Version": "v2", "Card": "card.md"})
     steward.activate(steward.main.get_by_role("checkbox"), "Space")
     steward.press("Import")
     steward.press("Import and delete")
