@@ -10,7 +10,7 @@ const TEST: &str = "processes::from_disks::million::no_limit_is_in_the_way";
 /// The same files are imported under many prefixes.
 const FILES: u64 = 10_000;
 
-/// All objects come through a backup, a new server, a destruction and a restore from the disks.
+/// All objects come through a backup, a destruction, a new server and a restore from the disks.
 /// Method: every byte is compared with a manifest from before. With fewer `STRONGROOM_TEST_OBJECTS`, the limits are smaller.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "it takes most of an hour; the part `faults` of `cargo xtask test --all` runs it"]
@@ -59,9 +59,10 @@ async fn no_limit_is_in_the_way() {
     fs::write(&manifest, listed).unwrap();
 
     hall.run(&["metadata", "backup", "full"]);
-    site.assert_reinstalled_machine_is_taken_back();
     site.begin_destruction("doomed");
     site.finish_destruction();
+    // A lost server has known every key, so a later destruction would take six hours.
+    site.assert_reinstalled_machine_is_taken_back();
     site.await_current_copy();
     site.lose_system_disks(&["a", "b", "c"]);
     hall.run(&site.restore(&["--minutes", "60"]));
