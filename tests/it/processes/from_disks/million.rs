@@ -13,7 +13,7 @@ const FILES: u64 = 10_000;
 /// All objects come through a backup, a destruction, a new server and a restore from the disks.
 /// Method: every byte is compared with a manifest from before. With fewer `STRONGROOM_TEST_OBJECTS`, the limits are smaller.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "it takes most of an hour; the part `faults` of `cargo xtask test --all` runs it"]
+#[ignore = "it takes long; the part `faults` of `cargo xtask test --all` runs it"]
 async fn no_limit_is_in_the_way() {
     let objects: u64 =
         std::env::var("STRONGROOM_TEST_OBJECTS").map_or(1_000_000, |it| it.parse().unwrap());
