@@ -40,15 +40,6 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// 0 without a policy.
-    pub fn policy_revision(&self) -> u64 {
-        let policy = self
-            .settings
-            .iter()
-            .find(|it| it.kind == BucketSetting::Policy);
-        policy.map_or(0, |it| it.revision)
-    }
-
     /// The revision of a setting. `None`: it is not set.
     pub fn setting(&self, kind: BucketSetting) -> Option<u64> {
         let mut settings = self.settings.iter();

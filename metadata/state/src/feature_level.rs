@@ -234,6 +234,8 @@ pub const COMPACT_ROWS: u32 = 10;
 pub const EVEN_SHARDS: u32 = types::profile::Cut::FEATURE_LEVEL;
 /// The catalogue of the copy on the disks may have several files.
 pub const LONG_CATALOGUES: u32 = 10;
+/// While many repairs are counted, the status has the last count.
+pub const SLOW_RECOUNTS: u32 = 10;
 
 /// The level of the cluster half.
 ///

@@ -58,7 +58,8 @@ impl Permit<Whole> {
         document: Option<String>,
         keeps_author: bool,
     ) -> Result<(), BucketError> {
-        let (kind, seen) = (BucketSetting::Policy, Some(self.bucket().policy_revision()));
+        let kind = BucketSetting::Policy;
+        let seen = Some(self.bucket().setting(kind).unwrap_or(0));
         let author = self.new_author(document.is_some() && !keeps_author).await?;
         self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document, seen, author))
             .await

@@ -12,6 +12,7 @@ use super::repair_tally::{RepairTally, TallyBuilder};
 use messages::metadata::MetadataError;
 use messages::upkeep::ClusterHealth;
 use metadata_core::run_to_completion;
+use metadata_state::feature_level;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BLOBS;
 use std::collections::BTreeSet;
@@ -26,7 +27,6 @@ const BLOBS_LOOKED_AT: usize = 1024;
 
 /// `status` waits for 3 s. A million repairs take about this long to count.
 const SLOW: Duration = Duration::from_secs(2);
-const RECOUNT_LEVEL: u32 = 10;
 
 impl Fleet {
     /// How safe the data is while these disks are away.
@@ -37,7 +37,12 @@ impl Fleet {
         let slow = self.slow_tally.lock().clone();
         let (tally, is_recounting) = match slow {
             // Earlier builds would take the last count for the present one.
-            Some(last) if self.core.has_reached_level(RECOUNT_LEVEL).await? => {
+            Some(last)
+                if self
+                    .core
+                    .has_reached_level(feature_level::SLOW_RECOUNTS)
+                    .await? =>
+            {
                 match timeout(SLOW, self.tally()).await {
                     Ok(tally) => (tally?, false),
                     Err(_) => (last, true),

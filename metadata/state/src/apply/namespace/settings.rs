@@ -16,7 +16,7 @@ pub(in crate::apply) fn set(txn: &mut Txn<'_>, set: &SetBucketSetting) -> ApplyR
     let mut row = writable_bucket(txn, set.bucket, set.kek_version)?;
     if set
         .if_policy
-        .is_some_and(|it| it != row.bucket.policy_revision())
+        .is_some_and(|it| it != row.bucket.setting(BucketSetting::Policy).unwrap_or(0))
     {
         return Err(Refusal::BucketChanged.into());
     }
