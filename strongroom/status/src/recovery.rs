@@ -84,6 +84,13 @@ pub fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
             Some("strongroom destroy begin --erase-list FILE"),
         ));
     }
+    if let Some(left) = status.versions_left {
+        warnings.push(warning(
+            &format!("A bucket can get only {left} more data set versions"),
+            "Ask its owner to remove old versions. To find the bucket:",
+            Some("strongroom bucket ls"),
+        ));
+    }
     if let count @ 1.. = status.owner_only_buckets {
         warnings.push(warning(
             &format!("Buckets that are open to their owners alone since the restore: {count}"),
@@ -221,4 +228,26 @@ pub fn lines(status: &RecoveryStatus) -> Vec<String> {
             .map(|warning| format!("WARNING  {warning}")),
     );
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn a_near_limit_is_a_warning() {
+        let keys = json!({ "key_files": KeyFilesState::NotNeeded, "ring": 1 });
+        let status = json!({ "keys": keys, "backups": { "server": 1 }, "deletions_held": false });
+        let mut status: RecoveryStatus = from_value(status).unwrap();
+        assert_eq!(warnings(&status), []);
+        (status.replacements_left, status.versions_left) = (Some(500), Some(250));
+        assert_eq!(
+            Vec::from_iter(warnings(&status).into_iter().map(|it| it.title)),
+            [
+                "The recovery key can be replaced 500 more times",
+                "A bucket can get only 250 more data set versions"
+            ]
+        );
+    }
 }

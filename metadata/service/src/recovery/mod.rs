@@ -12,6 +12,7 @@ use metadata_core::Core;
 use metadata_raft::{ClusterHistory, stored_backups};
 use metadata_state::apply::MAX_RETIRED;
 use metadata_state::feature_level;
+use metadata_state::queries::datasets::versions_left;
 use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION, RECOVERY};
@@ -58,6 +59,7 @@ impl Recovery {
             Ok(Some(RecoveryStatus {
                 replacements_left: (retired >= MAX_RETIRED / 2)
                     .then(|| MAX_RETIRED.saturating_sub(retired)),
+                versions_left: versions_left(store)?,
                 disk_copy: disk_copy.transpose()?,
                 keys: kept_keys(store)?,
                 backups,

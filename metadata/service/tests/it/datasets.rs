@@ -20,7 +20,7 @@ use strongroom_metadata::apply::MAX_DATASETS;
 use strongroom_metadata::command::{
     Command, CopiedVersion, NamespaceCommand, SealedTags, SetTags as SetTagsCommand,
 };
-use strongroom_metadata::datasets::{find_dataset, find_kept_or_head, list_objects};
+use strongroom_metadata::datasets::{find_dataset, find_kept_or_head, list_objects, versions_left};
 use strongroom_metadata::listing::RowEntry;
 use strongroom_metadata::tables::{
     DATASETS, DROPPED_DATASETS, KEPT_BY, KEPT_HEADS, KeptHeadRow, NAMED_REVISIONS, TAGS,
@@ -398,6 +398,12 @@ fn what_datasets_must_not_do_is_refused() {
     assert_eq!(deleted, refused(Refusal::BucketHasDatasets));
     for number in 2..=MAX_DATASETS {
         assert!(matches!(world.name(number, None), Reply::Dataset(_)));
+        if let 749 | 750 = number {
+            assert_eq!(
+                versions_left(&world.store).unwrap(),
+                (number == 750).then_some(250)
+            );
+        }
     }
     let one_more = world.name(MAX_DATASETS + 1, None);
     assert_eq!(one_more, refused(Refusal::TooManyDatasets));

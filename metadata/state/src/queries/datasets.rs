@@ -4,6 +4,7 @@
 //! before; otherwise nothing. At most one row of a key fits.
 
 use crate::queries::listing::{ListingScope, RowPage};
+use crate::reply::MAX_DATASETS;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
@@ -313,4 +314,21 @@ pub(super) fn walk<'r, R: Rows>(
         };
         Some(row)
     })
+}
+
+/// How many more versions the bucket with the most can get, once it has used three quarters of the limit.
+///
+/// # Errors
+/// When the store is broken.
+pub fn versions_left(rows: &impl Rows) -> Result<Option<u32>, StoreError> {
+    let (mut last, mut count, mut most) = (None, 0, 0);
+    for row in NAMED_REVISIONS.entries(rows, &[]) {
+        let ((bucket, _), _) = row?;
+        if last.replace(bucket) != Some(bucket) {
+            count = 0;
+        }
+        count += 1;
+        most = most.max(count);
+    }
+    Ok(Some(MAX_DATASETS.saturating_sub(most)).filter(|left| *left <= MAX_DATASETS / 4))
 }

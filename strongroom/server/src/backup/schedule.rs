@@ -187,6 +187,7 @@ mod tests {
                 deletions_held: false,
                 owner_only_buckets: 0,
                 replacements_left: None,
+                versions_left: None,
                 disk_copy: None,
                 keys: KeptKeys {
                     recovery_key,
