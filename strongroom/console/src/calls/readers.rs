@@ -13,6 +13,8 @@ use types::BucketName;
 use types::lifecycle::DAY_MS;
 
 const HEADINGS: [&str; 6] = ["day", "person", "reads", "bytes", "lookups", "refused"];
+/// They take about 200 MB.
+const MOST_ROWS: usize = 200_000;
 
 /// Of today and the days before, in UTC.
 pub(super) fn report(bucket: &BucketName, days: u32) -> Result<Value> {
@@ -22,9 +24,8 @@ pub(super) fn report(bucket: &BucketName, days: u32) -> Result<Value> {
         since: WallTime(tomorrow.saturating_sub(days.into()) * DAY_MS),
         ..AuditFilter::default()
     };
-    let (records, gaps) = ask_gateway(s3()?, &filter)?;
     let mut sums = BTreeMap::<_, [u64; 4]>::new();
-    for row in records.into_iter().filter(is_read) {
+    let mut add = |row: AuditRow| {
         let person = match row.via.is_empty() {
             true => row.user,
             // Without the name of the session.
@@ -46,7 +47,10 @@ pub(super) fn report(bucket: &BucketName, days: u32) -> Result<Value> {
             (true, _) if row.operation.contains("Copy") => *reads += 1,
             (true, _) => *lookups += 1,
         }
-    }
+    };
+    let gaps = ask_gateway(s3()?, &filter, MOST_ROWS, |rows| {
+        rows.into_iter().filter(is_read).for_each(&mut add);
+    })?;
     let (mut csv, mut rows) = (csv_line(HEADINGS) + "\r\n", Vec::new());
     for ((day, person), sums @ [reads, bytes, lookups, refused]) in sums {
         let numbers = sums.map(|it| it.to_string());

@@ -62,7 +62,8 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
             !arguments.full,
             "--full needs the certificate of an operator or an auditor; name its connection file with --cluster"
         );
-        let (rows, gaps) = ask_gateway(&S3Client::from_environment()?, &filter)?;
+        let (client, mut rows) = (S3Client::from_environment()?, Vec::new());
+        let gaps = ask_gateway(&client, &filter, usize::MAX, |all| rows = all)?;
         print(cluster, arguments, rows, &gaps)?;
         eprintln!(
             "this report has only requests whose label your access key dominates, and no commands of operators. The \
