@@ -31,7 +31,8 @@ export function once(key, work, every) {
   answer.due = false
   const end = (value, error) => {
     Object.assign(answer, { value, error: error?.message, status: error?.status })
-    if (every) setTimeout(() => again(answer), 1000 * every)
+    clearTimeout(answer.timer)
+    if (every) answer.timer = setTimeout(() => again(answer), 1000 * every)
     redraw()
   }
   work(leaving.signal).then(end, (error) => end(undefined, error))
