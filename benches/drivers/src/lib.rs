@@ -16,6 +16,7 @@
 mod audit;
 mod beside;
 mod compare;
+mod console;
 mod crowd;
 mod delivery;
 mod disk;
@@ -78,6 +79,8 @@ pub enum Bench {
     Dlio(mount::dlio::Options),
     /// Carry a version and a difference of 1 % between two clusters, and measure the lag of a mirror
     Transfer(transfer::Options),
+    /// Open a million objects and a shard of 10 GB in the stewards' console
+    Console(console::Options),
     /// Erase long lists of records from a data set version
     Takedown(takedown::Options),
     /// Lose a server of a cluster of processes, and measure healing and the reads beside it
@@ -135,6 +138,7 @@ pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
         Bench::Objects(options) => objects::run(&Workspace::read()?, &options),
         Bench::Space(options) => space::run(&Workspace::read()?, &options),
         Bench::Transfer(options) => transfer::run(&Workspace::read()?, &options),
+        Bench::Console(options) => console::run(&Workspace::read()?, &options),
         Bench::Takedown(options) => takedown::run(&Workspace::read()?, &options),
         Bench::Import(options) => import::run(&Workspace::read()?, &options),
         Bench::Mount(options) => mount::run(&Workspace::read()?, &options),
