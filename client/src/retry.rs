@@ -25,19 +25,17 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use types::Backoff;
 
 /// Pauses between attempts at a service that does not repeat calls itself.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
 
 /// When a call is attempted again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RetryPolicy {
     /// For all attempts together.
     pub(crate) timeout: Duration,
-    /// Before the second attempt. Each later pause is twice as long, up to `longest_pause`.
-    pub(crate) first_pause: Duration,
-    pub(crate) longest_pause: Duration,
+    pub(crate) backoff: Backoff,
     /// Whether an attempt may follow one whose outcome is unknown.
     pub(crate) safety: RetrySafety,
 }
@@ -101,7 +99,7 @@ where
     A: Future<Output = Result<Result<T, MetadataError>, AttemptError>>,
 {
     let deadline = Instant::now() + policy.timeout;
-    let mut pause = policy.first_pause;
+    let mut backoff = policy.backoff;
     let mut maybe_executed = false;
     let mut why = None;
     let mut time_is_over = pin!(async {
@@ -128,11 +126,11 @@ where
             }
         }
         let repeatable = !maybe_executed || policy.safety != RetrySafety::NotRepeatable;
+        let pause = backoff.next_pause();
         if !repeatable || Instant::now() + pause >= deadline {
             break;
         }
         sleep(pause).await;
-        pause = policy.longest_pause.min(pause * 2);
     }
     CallOutcome {
         answer: Err(MetadataError::Unavailable(why.unwrap_or_else(no_answer))),
@@ -179,8 +177,7 @@ impl MetadataCaller {
     {
         let policy = RetryPolicy {
             timeout: self.timeout,
-            first_pause: FIRST_PAUSE,
-            longest_pause: LONGEST_PAUSE,
+            backoff: BACKOFF,
             safety: match self.service.repeats_calls() {
                 // Its `Unavailable` is final.
                 true => RetrySafety::NotRepeatable,
@@ -242,8 +239,7 @@ mod tests {
     async fn call(safety: RetrySafety, attempts: Vec<Attempt>) -> (CallOutcome<u32>, usize) {
         let policy = RetryPolicy {
             timeout: Duration::from_secs(1),
-            first_pause: FIRST_PAUSE,
-            longest_pause: LONGEST_PAUSE,
+            backoff: BACKOFF,
             safety,
         };
         let mut attempts = VecDeque::from(attempts);

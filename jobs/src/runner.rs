@@ -161,6 +161,7 @@ impl Runner {
             Ok(Outcome::NotDue) => self.pause,
             Err(_) => self
                 .schedule
+                .retry
                 .after_failures(earlier_failures.saturating_add(1)),
         };
         match (result, turn.failure.into_inner()) {

@@ -2,6 +2,7 @@
 
 use crate::budget::PERIOD;
 use std::time::Duration;
+use types::Backoff;
 
 /// A failed step is tried again after this time at the latest, unless the schedule says otherwise. So a job that seldom
 /// runs does not count as failing long after the cause has gone.
@@ -14,7 +15,7 @@ pub struct Schedule {
     pub(crate) first: Duration,
     pub(crate) idle: Duration,
     pub(crate) busy: Duration,
-    retry: (Duration, Duration),
+    pub(crate) retry: Backoff,
     /// Zero unless it is bulk work.
     pub(crate) share: Duration,
     pub(crate) steps_at_shutdown: bool,
@@ -28,7 +29,7 @@ impl Schedule {
             first: Duration::ZERO,
             idle: pause,
             busy: pause,
-            retry: (retry, retry),
+            retry: Backoff::new(retry, retry),
             share: Duration::ZERO,
             steps_at_shutdown: false,
         }
@@ -51,7 +52,7 @@ impl Schedule {
     /// The pause after a failure. It doubles with each further one, up to `longest`.
     pub fn retry_after(self, first: Duration, longest: Duration) -> Self {
         Self {
-            retry: (first, longest),
+            retry: Backoff::new(first, longest),
             ..self
         }
     }
@@ -72,11 +73,5 @@ impl Schedule {
             steps_at_shutdown: true,
             ..self
         }
-    }
-
-    pub(crate) fn after_failures(&self, in_a_row: u32) -> Duration {
-        let (first, longest) = self.retry;
-        let factor = 2_u32.saturating_pow(in_a_row.saturating_sub(1));
-        first.saturating_mul(factor).min(longest)
     }
 }

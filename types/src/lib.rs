@@ -21,6 +21,7 @@
 //! | [`codec`] | how all of that is encoded |
 //! | [`reason`] | codes of errors, for programs |
 //! | [`text`], [`wording`] | files as people save them; counts and lists in messages for people |
+//! | [`Backoff`] | the pauses between attempts |
 //! | [`background`] | the mark of tasks and threads that a server cannot do without |
 //!
 //! This crate does no I/O, and uses neither clocks nor random numbers. It defines what is stored and sent. So the
@@ -29,6 +30,7 @@
 pub mod acl;
 pub mod attributes;
 pub mod background;
+mod backoff;
 pub mod block;
 pub mod cluster_settings;
 pub mod codec;
@@ -55,6 +57,7 @@ mod wall_time;
 pub mod wording;
 
 pub use attributes::Attributes;
+pub use backoff::Backoff;
 pub use host_address::HostAddress;
 pub use id::{
     BlobId, BucketId, ChunkId, ClusterId, DiskId, GroupId, IdError, LeaseId, NodeId, RequestId,

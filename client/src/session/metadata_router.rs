@@ -37,7 +37,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use types::{ClusterId, HostAddress, NodeId, ObjectKey};
+use types::{Backoff, ClusterId, HostAddress, NodeId, ObjectKey};
 
 /// All attempts at a call together. An election takes a fifth of it.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -254,8 +254,7 @@ impl Transport for MetadataRouter {
         Box::pin(async move {
             let policy = RetryPolicy {
                 timeout: CALL_TIMEOUT,
-                first_pause: RETRY_PAUSE,
-                longest_pause: RETRY_PAUSE,
+                backoff: Backoff::new(RETRY_PAUSE, RETRY_PAUSE),
                 safety: call.repeat,
             };
             let overtime = async {

@@ -17,7 +17,7 @@ use messages::metadata_calls as calls;
 use serde::Deserialize;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::{NodeId, ObjectKey, codec};
+use types::{Backoff, NodeId, ObjectKey, codec};
 
 /// A lookup is overdue after so many times what the leader takes, within these bounds. A listing always has the longer one.
 const OVERDUE_FACTOR: u32 = 8;
@@ -27,8 +27,7 @@ const LONGEST_PATIENCE: Duration = Duration::from_secs(1);
 const SLOW_FACTOR: u32 = 4;
 const SLOW_MARGIN: Duration = Duration::from_millis(20);
 /// A server's pause doubles each time that it fails again within [`FORGIVEN_AFTER`].
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(16);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(16));
 const FORGIVEN_AFTER: Duration = Duration::from_secs(30);
 
 /// A call that may go to any server.
@@ -198,8 +197,7 @@ impl ReplicaReads {
             let recent = self
                 .pause
                 .filter(|(began, _)| now < *began + FORGIVEN_AFTER);
-            let pause = recent.map_or(FIRST_PAUSE, |(_, last)| LONGEST_PAUSE.min(last * 2));
-            self.pause = Some((now, pause));
+            self.pause = Some((now, BACKOFF.after_pause(recent.map(|(_, last)| last))));
         }
         was_ready
     }

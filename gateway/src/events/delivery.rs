@@ -12,11 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
-use types::Label;
+use types::{Backoff, Label};
 
-/// After a failed delivery. It doubles up to [`MAX_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// After a failed delivery.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(60));
 
 /// A target with its queues.
 pub(super) struct Delivery {
@@ -66,7 +65,7 @@ impl Delivery {
 
     /// Repeats [`Self::attempt`] until it succeeds.
     async fn deliver(&self, from: Waiting, file: QueuedFile) {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         while let Err(error) = self.attempt(from, file).await {
             counter!("strongroom_gateway_event_failures_total", "target" => self.name.clone())
                 .increment(1);
@@ -76,8 +75,7 @@ impl Delivery {
                 error = error_with_causes(&*error),
                 "events could not be delivered; trying again"
             );
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(MAX_PAUSE);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 

@@ -10,6 +10,7 @@
 use messages::trouble::Symptom;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::Backoff;
 
 /// TCP sends a lost segment again after 200 ms at the earliest, unless later ones follow it.
 pub(crate) const SLOW_AFTER: Duration = Duration::from_millis(150);
@@ -117,7 +118,7 @@ impl Link {
         self.is_examined = self.trouble.is_some();
         if !self.is_examined {
             let recent = self.cleared.filter(|(at, _)| now < *at + 2 * LONGEST_PAUSE);
-            let pause = recent.map_or(PAUSE, |(_, pause)| LONGEST_PAUSE.min(2 * pause));
+            let pause = Backoff::new(PAUSE, LONGEST_PAUSE).after_pause(recent.map(|(_, it)| it));
             self.cleared = Some((now, pause));
         }
         self.is_examined

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 use std::time::Duration;
+use types::Backoff;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 
 /// The texts name no file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,15 +35,12 @@ impl Failure {
 pub(crate) async fn persist<T, F: Future<Output = Result<T, Failure>>>(
     mut attempt: impl FnMut(u32) -> F,
 ) -> Result<T, Failure> {
-    let (mut earlier, mut pause) = (0, FIRST_PAUSE);
+    let (mut earlier, mut backoff) = (0, BACKOFF);
     loop {
         match attempt(earlier).await {
             // The second attempt follows at once: another gateway may be there.
             Err(Failure::Unavailable(_)) if earlier == 0 => {}
-            Err(Failure::Unavailable(_)) => {
-                tokio::time::sleep(pause).await;
-                pause = (2 * pause).min(MAX_PAUSE);
-            }
+            Err(Failure::Unavailable(_)) => tokio::time::sleep(backoff.next_pause()).await,
             done => return done,
         }
         earlier = earlier.saturating_add(1);

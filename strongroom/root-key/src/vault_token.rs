@@ -10,12 +10,12 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::Backoff;
 use zeroize::Zeroizing;
 
 /// How often the token's file is read. No renewal follows another one sooner.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The wait after a failure doubles from [`POLL_INTERVAL`] up to this.
-const LONGEST_RETRY: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
 /// A token is renewed at least so often, so the log soon shows that it was revoked.
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
@@ -26,7 +26,7 @@ struct TokenRenewal {
     token: Option<Zeroizing<String>>,
     /// `None`: this token gets no further attempt.
     due: Option<Instant>,
-    retry: Duration,
+    retry: Backoff,
 }
 
 pub(crate) fn start(vault: VaultKey, jobs: &Jobs) {
@@ -34,7 +34,7 @@ pub(crate) fn start(vault: VaultKey, jobs: &Jobs) {
         vault,
         token: None,
         due: Some(Instant::now()),
-        retry: POLL_INTERVAL,
+        retry: BACKOFF,
     };
     jobs.start_alone("token for Vault", Schedule::every(POLL_INTERVAL), job);
 }
@@ -58,10 +58,9 @@ impl Job<()> for TokenRenewal {
                  {error:#}",
                 self.vault.describe()
             );
-            self.retry = LONGEST_RETRY.min(self.retry * 2);
-            self.due = Some(Instant::now() + self.retry);
+            self.due = Some(Instant::now() + self.retry.next_pause());
         })?;
-        (self.retry, self.due) = (POLL_INTERVAL, wait.map(|wait| Instant::now() + wait));
+        (self.retry, self.due) = (BACKOFF, wait.map(|wait| Instant::now() + wait));
         Ok(Outcome::Idle)
     }
 }

@@ -16,6 +16,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use types::Backoff;
 
 /// Faster writes are never slow, whatever the peers take.
 const SLOW_FROM: Duration = Duration::from_millis(50);
@@ -26,8 +27,7 @@ const HANG_LINGERS: Duration = Duration::from_secs(3);
 /// Peers hear the worst time of so many looks. So one hiccup that all have had makes no server look better than another.
 const LOOKS_REMEMBERED: usize = 10;
 /// The rest doubles each time that the server gives way again within [`FORGIVEN_AFTER`].
-const FIRST_REST: Duration = Duration::from_secs(30);
-const LONGEST_REST: Duration = Duration::from_mins(16);
+const REST: Backoff = Backoff::new(Duration::from_secs(30), Duration::from_mins(16));
 const FORGIVEN_AFTER: Duration = Duration::from_hours(1);
 /// A write waits for the runtime a few times. It is not the volume's fault if it takes less than so many such waits.
 const RUNTIME_WAITS: u32 = 8;
@@ -94,7 +94,7 @@ impl OwnStanding {
     pub(crate) fn standing(&self) -> Standing {
         let now = self.volume_time();
         let state = self.state();
-        let rest = state.earned_rest().unwrap_or(FIRST_REST);
+        let rest = state.earned_rest().unwrap_or(REST.first);
         Standing {
             vitals: state.vitals.clone(),
             volume_ms: state
@@ -155,9 +155,7 @@ impl OwnStanding {
     pub(crate) fn note_gave_way(&self, term: u64) {
         let mut state = self.state();
         if std::mem::replace(&mut state.gave_way_in, term) != term {
-            let rest = state
-                .earned_rest()
-                .map_or(FIRST_REST, |rest| LONGEST_REST.min(2 * rest));
+            let rest = REST.after_pause(state.earned_rest());
             state.gave_way = Some((Instant::now(), rest));
         }
     }
@@ -246,7 +244,7 @@ mod tests {
             if term == 4 {
                 sleep(FORGIVEN_AFTER).await;
             }
-            let rest = factor * FIRST_REST;
+            let rest = factor * REST.first;
             own.note_unsound();
             own.note_gave_way(term);
             sleep(rest - MILLISECOND).await;

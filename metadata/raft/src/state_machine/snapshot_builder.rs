@@ -30,14 +30,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use types::ByteCount;
+use types::{Backoff, ByteCount};
 
 /// How many batches' changes can wait for the scan.
 const RECORDED: usize = 64;
-/// How long to wait after a snapshot that found no room. Each further wait is twice as long.
-const PAUSE: Duration = Duration::from_secs(1);
-/// The longest wait.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// How long to wait after a snapshot that found no room.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// Builds snapshot files.
 pub(crate) struct RowSnapshotBuilder {
@@ -65,16 +63,16 @@ impl RowSnapshotBuilder {
     /// attempts.
     async fn build(&mut self) -> Result<Arc<SnapshotFile>, SnapshotError> {
         let mut likely = self.snapshots.likely_next().await;
-        let mut pause = PAUSE;
+        let mut backoff = BACKOFF;
         loop {
             match self.attempt(&mut likely).await {
                 Err(SnapshotError::Disk(error))
                     if self.on_full == OnFull::TryAgain && disk::is_full(&error) =>
                 {
                     self.snapshots.remove_abandoned_files().await;
+                    let pause = backoff.next_pause();
                     tracing::warn!(%error, again_after = ?pause, "there is no room for a snapshot");
                     self.wait(pause).await?;
-                    pause = LONGEST_PAUSE.min(2 * pause);
                 }
                 // The installed snapshot is the current one, unless more entries were applied.
                 Err(SnapshotError::Superseded) => {}

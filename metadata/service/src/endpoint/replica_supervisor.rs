@@ -18,11 +18,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use types::NodeId;
 use types::background::essential;
+use types::{Backoff, NodeId};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 /// After this long a replica counts as stable, and the next pause is short again.
 const STEADY: Duration = Duration::from_secs(60);
 
@@ -136,7 +135,7 @@ struct SupervisorTask<T, E> {
 impl<T: Borrow<Replica>, E: Into<AnyError>> SupervisorTask<T, E> {
     async fn run(mut self, first: Option<Arc<T>>) {
         let mut running = first;
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         loop {
             if let Some(owner) = running.take() {
                 let (replica, since): (&Replica, _) = (T::borrow(&owner), Instant::now());
@@ -144,7 +143,7 @@ impl<T: Borrow<Replica>, E: Into<AnyError>> SupervisorTask<T, E> {
                 self.told.send_replace(ReplicaState::Stopped(why));
                 replica.stop().await;
                 if since.elapsed() > STEADY {
-                    pause = FIRST_PAUSE;
+                    backoff = BACKOFF;
                 }
             }
             if *self.wanted.borrow() == DesiredState::Running {
@@ -152,8 +151,7 @@ impl<T: Borrow<Replica>, E: Into<AnyError>> SupervisorTask<T, E> {
                     .wanted
                     .wait_for(|wanted| *wanted != DesiredState::Running);
                 // The loop checks afterwards whether it is still wanted.
-                drop(tokio::time::timeout(pause, wanted).await);
-                pause = LONGEST_PAUSE.min(2 * pause);
+                drop(tokio::time::timeout(backoff.next_pause(), wanted).await);
             }
             let wanted = self
                 .wanted

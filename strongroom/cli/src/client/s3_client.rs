@@ -11,13 +11,13 @@ use s3_endpoint::{
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::timeout;
+use types::Backoff;
 
 /// How long a request is sent again that a gateway tells to wait, as it does at a ceiling.
 const MAX_WAIT: Duration = Duration::from_secs(900);
 /// How long a [persistent](S3Request::persistent) request is sent again without an answer: an election or a restart.
 pub const MAX_OUTAGE: Duration = Duration::from_secs(120);
-const FIRST_PAUSE: Duration = Duration::from_millis(200);
-const MAX_PAUSE: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 /// Bytes a second. A slower upload is given up.
 pub const SLOWEST_STREAM: u64 = 16 << 10;
 /// Longer than any download that gets on.
@@ -223,12 +223,13 @@ pub fn persist<T>(work: impl FnMut() -> Result<T>) -> Result<T> {
 }
 
 fn with_retries<T>(outage: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    let (mut waited, mut pause) = (Duration::ZERO, FIRST_PAUSE);
+    let (mut waited, mut backoff) = (Duration::ZERO, BACKOFF);
     loop {
         let error = match attempt() {
             Ok(answer) => return Ok(answer),
             Err(error) => error,
         };
+        let pause = backoff.next_pause();
         let (wait, limit) = match requested_wait(&error) {
             Some(wait) => (wait, MAX_WAIT),
             None if is_transient(&error) => (pause, outage),
@@ -237,11 +238,11 @@ fn with_retries<T>(outage: Duration, mut attempt: impl FnMut() -> Result<T>) -> 
         if waited.saturating_add(wait) > limit {
             return Err(error);
         }
-        if limit == MAX_WAIT || wait == MAX_PAUSE {
+        if limit == MAX_WAIT || wait == BACKOFF.longest {
             eprintln!("strongroom: waiting for {} s: {error}", wait.as_secs());
         }
         std::thread::sleep(wait);
-        (waited, pause) = (waited + wait, (2 * pause).min(MAX_PAUSE));
+        waited += wait;
     }
 }
 

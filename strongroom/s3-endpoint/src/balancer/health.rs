@@ -13,6 +13,7 @@
 //! Limit: a gateway that has no connection left for anybody, and sends this client nothing for 4 s, is taken for hung.
 
 use std::time::{Duration, Instant};
+use types::Backoff;
 
 /// A gateway is probed when its requests have stood still for so long. Also the least time between two probes.
 pub(super) const QUIET: Duration = Duration::from_secs(1);
@@ -22,8 +23,8 @@ pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const RECENT: Duration = Duration::from_secs(2);
 /// A gateway that was not used for so long is probed before it gets a request.
 const STALE: Duration = Duration::from_secs(10);
-/// The pause of a gateway that was left doubles up to this.
-const MAX_PAUSE: Duration = Duration::from_secs(8);
+/// The pause of a gateway that was left.
+const BACKOFF: Backoff = Backoff::new(QUIET, Duration::from_secs(8));
 
 /// Requests prefer the earlier states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +82,7 @@ pub(super) struct Health {
     quiet_since: Instant,
     /// When it is probed, if it was left.
     retry_at: Instant,
-    next_pause: Duration,
+    backoff: Backoff,
     probe_began: Option<Instant>,
     is_probed: bool,
     probe_answered: Option<Instant>,
@@ -95,7 +96,7 @@ impl Health {
             heard: None,
             quiet_since: now,
             retry_at: now,
-            next_pause: QUIET,
+            backoff: BACKOFF,
             probe_began: None,
             is_probed: false,
             probe_answered: None,
@@ -166,11 +167,10 @@ impl Health {
         }
         let is_left = |state: State| !matches!(state, State::Up | State::Unknown);
         if is_left(self.state) && (is_probe || !is_left(before)) {
-            self.retry_at = now + self.next_pause;
-            self.next_pause = (2 * self.next_pause).min(MAX_PAUSE);
+            self.retry_at = now + self.backoff.next_pause();
         } else if (event, before) == (Event::Served, State::Up) {
             // Not after a probe: a gateway may answer probes and fail every request.
-            self.next_pause = QUIET;
+            self.backoff = BACKOFF;
         }
     }
 

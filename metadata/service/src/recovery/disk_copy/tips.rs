@@ -14,12 +14,11 @@ use metadata_raft::{BlockPurpose, LogEntries, LogPosition};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use types::{DiskId, codec};
+use types::{Backoff, DiskId, codec};
 
 /// Between two tips, unless the copy is behind.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// After the first attempt that failed.
-const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), INTERVAL);
 const PURGED: &str = "the log no longer has the entries after it, so a snapshot is being sent";
 
 /// What the next tip builds on.
@@ -31,19 +30,18 @@ struct Base {
 
 impl Keeper {
     pub(super) async fn add_tips(&self) {
-        let mut pause = RETRY_INTERVAL;
+        let mut backoff = BACKOFF;
         loop {
             let added = self.add_tip(&mut *self.state.lock().await).await;
             match added {
                 Ok(true) => {
-                    pause = RETRY_INTERVAL;
+                    backoff = BACKOFF;
                     sleep(INTERVAL).await;
                 }
                 Ok(false) => {}
                 Err(why) => {
                     self.note_obstacle(why);
-                    sleep(pause).await;
-                    pause = INTERVAL.min(2 * pause);
+                    sleep(backoff.next_pause()).await;
                 }
             }
         }
