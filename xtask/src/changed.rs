@@ -21,6 +21,7 @@ const GUARDS: &[(&str, &[Part])] = &[
     ("metadata/state/src/placement benches/fleet",         &[Fleet]),
     ("metadata/service/src/fleet",                         &[Fleet, Seeds]),
     ("metadata/service/src/destruction",                   &[Datasets, Life]),
+    ("metadata/service/src/ring_keys",                     &[Datasets, Life]),
     ("metadata/service/src/transfers",                     &[Datasets, Life]),
     ("gateway sigv4",                                      &[Clients, Datasets]),
     ("identity strongroom/console strongroom/root-key",    &[Services]),

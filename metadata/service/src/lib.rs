@@ -25,24 +25,30 @@
 //! | [`Destructions`] | destruction and erasure | keys, objects, transfers, audit |
 //! | [`Health`] | `status`, the checkup, the watch for events | fleet, recoder, recovery, transfers |
 //!
-//! [`MetadataServer`] puts them together. Above it, the [`Registrar`] keeps the membership (joining, certificates, ring
-//! keys, backups) and answers operators. `endpoint` is the socket: it routes by path and role, and limits by label or node.
+//! [`MetadataServer`] puts them together. Above it, `local_member` adds the Raft node, which `certificates`, [`Backups`] and
+//! `ring_keys` need. The [`Registrar`] owns these three and keeps the `membership`. `operators` answers operators.
+//! `endpoint` is the socket: it routes by path and role, and limits by label or node.
 //!
 //! Below lie `metadata-audit`, `metadata-core`, `metadata-raft` (one order of commands on every server) and
 //! `metadata-state` (rows, and what a command does to them). This crate re-exports what others need of them.
 
 mod accounts;
+mod backups;
+mod certificates;
 mod destruction;
 mod endpoint;
 mod fleet;
 mod health;
 mod keys;
 mod limits;
+mod local_member;
+mod membership;
 mod objects;
+mod operators;
 mod reclaim;
 mod recoder;
 mod recovery;
-mod registrar;
+mod ring_keys;
 mod routes;
 mod server;
 mod side_by_side;
@@ -56,6 +62,7 @@ pub use metadata_core::keyring::sealed_values;
 pub use objects::write_condition;
 
 pub use accounts::Accounts;
+pub use backups::{Backups, OffSiteBackups};
 pub use destruction::Destructions;
 pub use endpoint::replica::{Replica, ReplicaConfig, ReplicaError};
 pub use endpoint::replica_supervisor::ReplicaSupervisor;
@@ -66,6 +73,7 @@ pub use fleet::shard_inventory::ShardInventory;
 pub use health::Health;
 pub use keys::Keys;
 pub use limits::{MAX_ATTRIBUTES, MAX_LABEL_IDS, MAX_OWNER, MAX_SEALED};
+pub use membership::Registrar;
 pub use metadata_audit::Audit;
 pub use metadata_core::Core;
 pub use metadata_core::KnownSettings;
@@ -81,7 +89,6 @@ pub use recovery::Recovery;
 pub use recovery::backup_folder::BackupFolder;
 pub use recovery::config::RegistrarConfig;
 pub use recovery::disk_copy;
-pub use registrar::{OffSiteBackups, Registrar};
 pub use server::MetadataServer;
 pub use transfers::Transfers;
 pub use usage::Usage;

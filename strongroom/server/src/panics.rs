@@ -142,7 +142,7 @@ mod tests {
         // Their owners get the panic, or report it as a failure.
         ("client/src/recode/mod.rs", 1),
         ("metadata/service/src/recovery/disk_copy/reader.rs", 1),
-        ("metadata/service/src/registrar/backups.rs", 1),
+        ("metadata/service/src/backups/mod.rs", 1),
         ("metadata/state/src/store/full_digest.rs", 1),
         ("strongroom/server/src/admin/bench.rs", 1),
         ("strongroom/server/src/traces.rs", 1),

@@ -5,10 +5,10 @@
 //!
 //! ```text
 //! delete    after the waiting time: what the operators have named, if anything (`targets.rs`)
-//! begin     a new ring key becomes due (`registrar/ring_key_rotation.rs`)
+//! begin     a new ring key becomes due (`ring_keys/mod.rs`)
 //! replace   each bucket that has lost something gets a new key under it; other keys and rows of users are sealed again
 //! confirm   if there is a recovery key, operators confirm a new one: the present one opens the old ring keys
-//! back up   since no earlier backup opens any more (`registrar/destruction.rs`, like the rest)
+//! back up   since no earlier backup opens any more (`ring_keys/destruction.rs`, like the rest)
 //! erase     every metadata server writes its key file without the old ring keys, and says so
 //! ```
 //!

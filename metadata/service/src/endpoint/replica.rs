@@ -1,8 +1,8 @@
 //! A metadata server: its log, the service on top of it, and the socket for both.
 
 use super::request_router::{ADMITTED_ROLES, RequestRouter};
+use crate::membership::Registrar;
 use crate::recovery::config::RegistrarConfig;
-use crate::registrar::Registrar;
 use crate::server::MetadataServer;
 use ca::{Credentials, PeerCertificate};
 use disk::DiskIo;

@@ -24,8 +24,9 @@
 use super::label_scoped::LabelScoped;
 use super::node_scoped::NodeScoped;
 use super::permissions::is_allowed;
+use crate::membership::{CallerEnrolment, Registrar};
+use crate::operators::CallingOperator;
 use crate::recovery::config::RegistrarConfig;
-use crate::registrar::{CallerEnrolment, CallingOperator, Registrar};
 use crate::server::MetadataServer;
 use ca::{Identity, PeerCertificate, Role, TrustList};
 use futures::FutureExt;
@@ -280,7 +281,7 @@ async fn serve(
         };
     }
     if path == BACKUPS_PATH {
-        let backups = registrar.own_kept_backups().await;
+        let backups = registrar.backups().own_kept_backups().await;
         return make_response(StatusCode::OK, codec::encode(&backups));
     }
     if path == JOBS_PATH {
@@ -289,7 +290,7 @@ async fn serve(
     if path == RING_PATH {
         let taken = codec::decode::<RingKeyTransfer>(body)
             .map_err(|error| MetadataError::Malformed(error.to_string()))
-            .and_then(|given| registrar.take_ring(given.version, given.key));
+            .and_then(|given| registrar.ring_keys.take_ring(given.version, given.key));
         return match taken {
             Ok(()) => make_response(StatusCode::OK, codec::encode(&())),
             Err(error) => make_response(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
@@ -374,7 +375,7 @@ async fn serve(
         directory_calls::PREFIX => directory_calls::answer(&operator, name, body),
         admin_calls::PREFIX => {
             if leads && caller.role == Role::Operator {
-                registrar.note_operator(holder).await;
+                registrar.certificates.note_operator(holder).await;
             }
             admin_calls::answer(&**registrar, name, body)
         }

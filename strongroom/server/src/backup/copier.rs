@@ -69,7 +69,7 @@ impl Job<Registrar> for Copying {
         self.seen = stored;
         let failure = self.copier.round(registrar, &mut self.status).await.err();
         self.status.failure = failure.map(|error| format!("{error:#}"));
-        registrar.record_copies(self.status.clone());
+        registrar.backups().record_copies(self.status.clone());
         if let Some(error) = &self.status.failure {
             tracing::error!(
                 error,
@@ -86,7 +86,9 @@ impl Job<Registrar> for Copying {
 impl BackupCopier {
     /// Starts to copy.
     pub(crate) fn start(self, registrar: &Arc<Registrar>) {
-        registrar.record_copies(BackupCopyStatus::default());
+        registrar
+            .backups()
+            .record_copies(BackupCopyStatus::default());
         let job = Copying {
             copier: self,
             seen: Vec::new(),
@@ -103,7 +105,7 @@ impl BackupCopier {
     async fn round(&self, registrar: &Registrar, status: &mut BackupCopyStatus) -> Result<()> {
         let local = self.local_backups();
         let mut local = local.with_context(|| format!("reading {}", self.folder.display()))?;
-        let history = registrar.history()?;
+        let history = registrar.backups().history()?;
         local.retain(|backup| history.includes(&backup.stored.about));
         // All that is known if the endpoint does not answer.
         let is_later = |backup: &&LocalBackup| Some(backup.stored.written) != status.newest;
@@ -128,7 +130,7 @@ impl BackupCopier {
         status.waiting = count(missing.len());
         status.newest = newest_copied(&local, &copies);
         for backup in missing {
-            registrar.record_copies(status.clone());
+            registrar.backups().record_copies(status.clone());
             let (folder, name) = (self.folder.join(&backup.stored.name), backup.copy_name());
             if foreign.contains(&name) {
                 let place = &self.place;

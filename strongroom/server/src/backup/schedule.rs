@@ -15,8 +15,8 @@ use messages::AdminService;
 use messages::admin::BackupProgress;
 use messages::metadata::WallTime;
 use messages::recovery::RecoveryStatus;
-use metadata::Registrar;
 use metadata::raft::{ClusterHistory, stored_backups};
+use metadata::{Backups, Registrar};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +45,9 @@ impl Job<Registrar> for BackupSchedule {
                 error,
                 "the scheduled backup failed, and will be tried again"
             );
-            registrar.record_backup_failure(Some(error.clone()));
+            registrar
+                .backups()
+                .record_backup_failure(Some(error.clone()));
             error.into()
         })
     }
@@ -65,12 +67,12 @@ impl BackupSchedule {
         registrar
             .server()
             .jobs()
-            .start(Registrar::BACKUP_JOB, schedule, registrar, job);
+            .start(Backups::BACKUP_JOB, schedule, registrar, job);
     }
 
     async fn follow(&mut self, registrar: &Registrar) -> Result<Outcome> {
         // Without a leader there is no answer, and nobody to write a backup.
-        let status = registrar.look_at_backups().await;
+        let status = registrar.backups().look_at_backups().await;
         let hours = registrar
             .server()
             .core
@@ -96,7 +98,7 @@ impl BackupSchedule {
         let Some(keep) = kept_at_removal(registrar).await else {
             return Ok(Outcome::Idle);
         };
-        let removed = remove_oldest(&self.folder, registrar.history()?, keep);
+        let removed = remove_oldest(&self.folder, registrar.backups().history()?, keep);
         removed.with_context(|| format!("removing old backups in {}", self.folder.display()))?;
         Ok(Outcome::Idle)
     }
@@ -106,7 +108,7 @@ impl BackupSchedule {
 /// or while deletions are held, since the restore may have to be repeated with another backup.
 pub(super) async fn kept_at_removal(registrar: &Registrar) -> Option<usize> {
     let keep = kept_backups(registrar.server().core.current_settings().await.ok()?);
-    (!registrar.may_hold_deletions()).then_some(keep)
+    (!registrar.backups().may_hold_deletions()).then_some(keep)
 }
 
 fn is_due(status: &RecoveryStatus, every: Duration, now: WallTime) -> bool {
@@ -131,7 +133,9 @@ fn name_at(now: OffsetDateTime) -> String {
 }
 
 async fn write(registrar: &Registrar, name: &str) -> Result<()> {
-    let by = registrar.begin_scheduled_backup(name.to_owned())?;
+    let by = registrar
+        .backups()
+        .begin_scheduled_backup(name.to_owned())?;
     loop {
         match registrar.backed_up(by, name.to_owned()).await? {
             BackupProgress::Writing { .. } => {}

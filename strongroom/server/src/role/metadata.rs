@@ -214,7 +214,9 @@ impl RunningMetadataServer {
             self.replica.registrar(),
             self.registrar_config.backups.path.clone(),
         );
-        registrar.set_off_site(place.clone().map(|place| Arc::new(place) as _));
+        registrar
+            .backups()
+            .set_off_site(place.clone().map(|place| Arc::new(place) as _));
         if let Some(place) = place {
             let folder = folder.clone();
             BackupCopier { folder, place }.start(registrar);

@@ -11,13 +11,19 @@
 //! could not become leader. Servers keep older keys, since rows are sealed under them, until a destruction
 //! (`destruction.rs`).
 
-use super::Registrar;
-use super::destruction::{RingKeyAge, RowRewrite};
+mod destruction;
+
+pub(crate) use destruction::metadata_nodes;
+
+use crate::backups::Backups;
+use crate::local_member::LocalMember;
 use crate::recovery::config::RegistrarConfig;
+use destruction::{RingKeyAge, RowRewrite};
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::certificates::{CertificateRole, KeyDigest};
 use messages::events::EventKind;
 use messages::metadata::MetadataError;
+use messages::recovery::KeyFilesState;
 use metadata_core::errors::unexpected_reply;
 use metadata_core::peer_calls::send_ring_key;
 use metadata_core::server_secrets::{FIRST, SecretsError};
@@ -26,20 +32,24 @@ use metadata_state::command::{
     CertificateCommand, CertificateEvidence, ClusterCommand, RingCommand,
 };
 use metadata_state::feature_level;
+use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::reply::Reply;
-use metadata_state::tables::{RING_KEY, RingRow};
+use metadata_state::store::StoreError;
+use metadata_state::tables::RING_KEY;
 use seal::RingKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 use types::NodeId;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a member may take to write its key file.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a backup waits for a key that is due.
-const BACKUP_WAITS: Duration = Duration::from_secs(20);
+
+/// The ring keys of this server.
+pub(crate) struct RingKeys {
+    member: Arc<LocalMember>,
+    backups: Arc<Backups>,
+}
 
 /// What a server knows about the keys that others have.
 #[derive(Default)]
@@ -52,26 +62,26 @@ struct RingKeyDistribution {
 
 /// Distributes, replaces and erases ring keys. It is one job, so that no key is sent while it is erased.
 #[derive(Default)]
-pub(super) struct RingKeys {
+pub(crate) struct Rotation {
     sent: RingKeyDistribution,
     age: RingKeyAge,
     rewrite: RowRewrite,
 }
 
-impl Job<Registrar> for RingKeys {
-    async fn step(&mut self, registrar: &Arc<Registrar>, turn: &Turn) -> Result<Outcome, Failure> {
-        let config = registrar.require_config()?;
-        if let Err(error) = registrar.rotate_if_due(config, &mut self.sent).await {
+impl Job<RingKeys> for Rotation {
+    async fn step(&mut self, keys: &Arc<RingKeys>, turn: &Turn) -> Result<Outcome, Failure> {
+        let config = keys.member.require_config()?;
+        if let Err(error) = keys.rotate_if_due(config, &mut self.sent).await {
             turn.fail(format!("the new ring key is not in use yet: {error}"));
         }
-        if let Err(error) = registrar.record_kept_keys() {
+        if let Err(error) = keys.record_kept_keys() {
             turn.fail(error);
         }
-        let destroyed = registrar.continue_destruction(config, &mut self.age, &mut self.rewrite);
+        let destroyed = keys.continue_destruction(config, &mut self.age, &mut self.rewrite);
         destroyed
             .await
             .map_err(|error| format!("what was deleted is not destroyed yet: {error}"))?;
-        let ring = registrar.applied(|rows| RING_KEY.get(rows, &()))?;
+        let ring = keys.member.applied(|rows| RING_KEY.get(rows, &()))?;
         Ok(match ring.is_some_and(|ring| ring.is_due()) {
             true => Outcome::waiting("most metadata servers do not have the new key yet"),
             // After a failed backup, the destruction pauses.
@@ -81,7 +91,14 @@ impl Job<Registrar> for RingKeys {
     }
 }
 
-impl Registrar {
+impl RingKeys {
+    pub(crate) fn new(member: &Arc<LocalMember>, backups: &Arc<Backups>) -> Arc<Self> {
+        Arc::new(Self {
+            member: Arc::clone(member),
+            backups: Arc::clone(backups),
+        })
+    }
+
     async fn rotate_if_due(
         &self,
         config: &RegistrarConfig,
@@ -89,12 +106,12 @@ impl Registrar {
     ) -> Result<(), MetadataError> {
         // The rows are released while other servers are asked.
         let (row, level) = {
-            let rows = self.node().applied_rows();
+            let rows = self.member.node.applied_rows();
             let row = RING_KEY.get(&*rows, &()).ok().flatten();
             (row.unwrap_or_default(), feature_level::of_cluster(&*rows))
         };
         self.use_ring_version(config, row.used);
-        let leads = self.leads();
+        let leads = self.member.leads();
         if leads && row.is_due() && sent.next.is_none_or(|(_, removed)| removed < row.removed) {
             sent.next = Some((self.make_ring_key(config).await?, row.removed));
         }
@@ -111,7 +128,7 @@ impl Registrar {
             && self.is_held_by_most(version, sent)
         {
             let ring = RingCommand::Use { version, removed };
-            self.propose(ClusterCommand::Ring(ring)).await?;
+            self.member.propose(ClusterCommand::Ring(ring)).await?;
             self.use_ring_version(config, version);
             tracing::warn!(
                 version,
@@ -119,7 +136,8 @@ impl Registrar {
             );
             let text =
                 format!("the rotation of the ring key has ended: version {version} is in use");
-            self.server
+            self.member
+                .server
                 .core
                 .record_event(EventKind::Action, &text)
                 .await;
@@ -127,14 +145,24 @@ impl Registrar {
         Ok(())
     }
 
+    /// Sets the metric that says whether the kept key files are out of date.
+    fn record_kept_keys(&self) -> Result<(), StoreError> {
+        let outdated =
+            kept_keys(&*self.member.node.applied_rows())?.key_files == KeyFilesState::Outdated;
+        metrics::gauge!("strongroom_metadata_kept_keys_outdated").set(u8::from(outdated));
+        Ok(())
+    }
+
     fn use_ring_version(&self, config: &RegistrarConfig, version: u32) {
-        self.server.core.keyring.use_version(version);
+        self.member.server.core.keyring.use_version(version);
         config.secrets.use_version(version);
     }
 
     /// Makes a key, stores it durably on this server, and returns its version.
     async fn make_ring_key(&self, config: &RegistrarConfig) -> Result<u32, MetadataError> {
-        let reserved = self.propose(ClusterCommand::Ring(RingCommand::Reserve));
+        let reserved = self
+            .member
+            .propose(ClusterCommand::Ring(RingCommand::Reserve));
         let Reply::Ids { first, .. } = reserved.await? else {
             return Err(unexpected_reply());
         };
@@ -148,13 +176,13 @@ impl Registrar {
         if !config.secrets.add(&ring)? {
             return Ok(());
         }
-        self.server.core.keyring.add(ring);
+        self.member.server.core.keyring.add(ring);
         Ok(())
     }
 
     /// Stores a key that another server has sent, unless it is older than all that this server has.
     pub(crate) fn take_ring(&self, version: u32, key: [u8; 32]) -> Result<(), MetadataError> {
-        let config = self.require_config()?;
+        let config = self.member.require_config()?;
         let held = self.store_ring_key(config, RingKey::new(version, key));
         held.map_err(|error| {
             tracing::error!(%error, "a ring key cannot be kept");
@@ -163,14 +191,14 @@ impl Registrar {
     }
 
     async fn distribute(&self, rings: &[RingKey], sent: &mut RingKeyDistribution) {
-        let own = self.node().id();
+        let own = self.member.node.id();
         let last = rings.last().map_or(0, RingKey::version);
-        for member in self.node().members() {
+        for member in self.member.node.members() {
             let has = sent.by_member.get(&member.node).copied().unwrap_or(0);
             if member.node == own || has >= last {
                 continue;
             }
-            let Some(peer) = self.node().channel_to(member.node, &member.address) else {
+            let Some(peer) = self.member.node.channel_to(member.node, &member.address) else {
                 continue;
             };
             for ring in rings.iter().filter(|ring| ring.version() > has) {
@@ -185,7 +213,7 @@ impl Registrar {
 
     /// The keys of the certificates that a member has shown. Empty if none is registered.
     fn keys_of(&self, member: NodeId) -> Vec<KeyDigest> {
-        let rows = self.node().applied_rows();
+        let rows = self.member.node.applied_rows();
         let noted = certificates_of(&*rows, (CertificateRole::Metadata, member.get()));
         let keys = noted.unwrap_or_default().into_iter().map(|(key, _)| key);
         keys.collect()
@@ -193,11 +221,11 @@ impl Registrar {
 
     /// Registers the certificates of members that have none, so that no other server gets a ring key in their place.
     async fn note_members(&self) -> Result<(), MetadataError> {
-        for member in self.node().members() {
-            if member.node == self.node().id() || !self.keys_of(member.node).is_empty() {
+        for member in self.member.node.members() {
+            if member.node == self.member.node.id() || !self.keys_of(member.node).is_empty() {
                 continue;
             }
-            let Some(peer) = self.node().channel_to(member.node, &member.address) else {
+            let Some(peer) = self.member.node.channel_to(member.node, &member.address) else {
                 continue;
             };
             let Some(holder) = peer.certificate(SEND_TIMEOUT).await else {
@@ -210,14 +238,16 @@ impl Registrar {
                 expires: holder.expires,
                 evidence: CertificateEvidence::Used,
             };
-            self.propose(ClusterCommand::Certificate(note)).await?;
+            self.member
+                .propose(ClusterCommand::Certificate(note))
+                .await?;
         }
         Ok(())
     }
 
     fn is_held_by_most(&self, version: u32, sent: &RingKeyDistribution) -> bool {
-        let own = self.node().id();
-        let members = self.node().members();
+        let own = self.member.node.id();
+        let members = self.member.node.members();
         let voters = members.iter().filter(|member| member.voter);
         let holds = |node: NodeId| {
             node == own || sent.by_member.get(&node).is_some_and(|has| *has >= version)
@@ -225,29 +255,4 @@ impl Registrar {
         let held = voters.clone().filter(|member| holds(member.node)).count();
         held > voters.count() / 2
     }
-
-    /// The key for a backup. No removed server knows it.
-    pub(super) async fn backup_ring(&self, config: &RegistrarConfig) -> Result<RingKey, String> {
-        let deadline = Instant::now() + BACKUP_WAITS;
-        loop {
-            let row = RING_KEY.get(&*self.node().applied_rows(), &());
-            let row = row.map_err(|error| error.to_string())?.unwrap_or_default();
-            if !row.is_due() {
-                return Ok(ring_key_in_use(config, &row));
-            }
-            if Instant::now() > deadline {
-                let text = "a metadata server was removed, and most of the others have not got the new ring key yet";
-                return Err(text.to_owned());
-            }
-            tokio::time::sleep(POLL_INTERVAL / 5).await;
-        }
-    }
-}
-
-/// The key in use, or the only one if it was never replaced.
-fn ring_key_in_use(config: &RegistrarConfig, row: &RingRow) -> RingKey {
-    let rings = config.secrets.rings();
-    let used = rings.iter().find(|ring| ring.version() == row.used);
-    let used = used.or(rings.first());
-    used.expect("a secrets file holds a ring key").clone()
 }

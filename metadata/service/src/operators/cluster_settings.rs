@@ -1,6 +1,6 @@
 //! How operators see and change the settings of the cluster.
 
-use super::Registrar;
+use crate::membership::Registrar;
 use futures::future::join_all;
 use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;

@@ -1,19 +1,19 @@
 //! Every server reports how far replication lags. The metrics name no site, so that none stays behind when its
 //! replication ends.
 
-use super::Registrar;
+use super::LocalMember;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::queries::lag::lags;
 use metadata_state::store::{Store, StoreError};
 use std::sync::Arc;
 
-pub(super) struct LagMetrics;
+pub(crate) struct LagMetrics;
 
-impl Job<Registrar> for LagMetrics {
-    async fn step(&mut self, registrar: &Arc<Registrar>, _: &Turn) -> Result<Outcome, Failure> {
-        let rows = registrar.node().applied_rows();
+impl Job<LocalMember> for LagMetrics {
+    async fn step(&mut self, member: &Arc<LocalMember>, _: &Turn) -> Result<Outcome, Failure> {
+        let rows = member.node.applied_rows();
         // A bucket that lags costs thousands of rows.
-        match registrar.server.core.log.allows_threads() {
+        match member.server.core.log.allows_threads() {
             true => match tokio::task::spawn_blocking(move || record(&rows)).await {
                 Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
                 recorded => recorded??,

@@ -1,17 +1,14 @@
 //! Tells operators whether the cluster could be restored, and records what they keep for that.
 
-use super::{CallingOperator, Registrar};
+use super::CallingOperator;
+use crate::membership::Registrar;
 use crate::recovery::disk_copy::disks::CopyDisks;
 use messages::metadata::MetadataError;
-use messages::recovery::{
-    GiveUpStep, KeyFilesProof, KeyFilesState, RecoveryPublicKey, RecoveryStatus,
-};
+use messages::recovery::{GiveUpStep, KeyFilesProof, RecoveryPublicKey, RecoveryStatus};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, RecoveryCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::reply::Reply;
-use metadata_state::store::StoreError;
 use types::cluster_settings::{Setting, SettingValue};
 use types::id::BucketId;
 use types::name::ObjectKey;
@@ -31,23 +28,15 @@ impl Registrar {
             value: SettingValue::Flag(true),
             in_files: None,
         };
-        self.propose(set).await.map(drop)
-    }
-
-    /// Sets the metric that says whether the kept key files are out of date.
-    pub(super) fn record_kept_keys(&self) -> Result<(), StoreError> {
-        let outdated =
-            kept_keys(&*self.node().applied_rows())?.key_files == KeyFilesState::Outdated;
-        metrics::gauge!("strongroom_metadata_kept_keys_outdated").set(u8::from(outdated));
-        Ok(())
+        self.member.propose(set).await.map(drop)
     }
 
     async fn propose_recovery(&self, command: RecoveryCommand) -> Result<Reply, MetadataError> {
         // A server of an earlier build could no longer read the log.
-        if self.server.read(feature_level::of_cluster).await? < feature_level::RECOVERY_KEYS {
+        if self.server().read(feature_level::of_cluster).await? < feature_level::RECOVERY_KEYS {
             return Err(MetadataError::LevelTooLow(feature_level::RECOVERY_KEYS));
         }
-        self.propose(ClusterCommand::Recovery(command)).await
+        self.member.propose(ClusterCommand::Recovery(command)).await
     }
 }
 
@@ -55,7 +44,7 @@ messages::recovery_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn recovery_status(&self) -> Result<RecoveryStatus, MetadataError> {
-        self.registrar.require_config()?;
+        self.registrar.member.require_config()?;
         self.server()
             .recovery
             .recovery()
@@ -64,7 +53,7 @@ impl CallingOperator {
     }
 
     async fn confirm_recovery_key(&self, key: RecoveryPublicKey) -> Result<bool, MetadataError> {
-        let cluster = self.registrar.require_config()?.cluster;
+        let cluster = self.registrar.member.require_config()?.cluster;
         // Otherwise every later backup would fail.
         seal::recovery::seal_for(&key, cluster, &[])
             .map_err(|error| MetadataError::Malformed(error.to_string()))?;
@@ -76,8 +65,8 @@ impl CallingOperator {
     }
 
     async fn confirm_key_files(&self, proof: KeyFilesProof) -> Result<(), MetadataError> {
-        let config = self.registrar.require_config()?;
-        let ring = self.registrar.backup_ring(config).await;
+        let config = self.registrar.member.require_config()?;
+        let ring = self.registrar.backups().backup_ring(config).await;
         if ring.map_err(MetadataError::Unavailable)?.prove_kept() != proof {
             let text = "these files do not hold the ring key in use: copy them from a metadata server again";
             return Err(MetadataError::MembersUnchanged(text.to_owned()));
@@ -91,7 +80,7 @@ impl CallingOperator {
         objects: u64,
         after: Option<(BucketId, ObjectKey)>,
     ) -> Result<GiveUpStep, MetadataError> {
-        let cluster = self.registrar.require_config()?.cluster;
+        let cluster = self.registrar.member.require_config()?.cluster;
         let credentials = self
             .server()
             .core

@@ -1,7 +1,7 @@
 //! Which certificates count. They are registered in the log, every server learns them, and operators can list them.
 
-use super::{CallerEnrolment, Registrar};
-use ca::{JoinToken, PeerCertificate, Role, TrustList, TrustStatus, registered_role};
+use crate::local_member::LocalMember;
+use ca::{JoinToken, PeerCertificate, TrustList, TrustStatus, registered_role};
 use messages::admin::ServerRole;
 use messages::calls::VersionedAllowlist;
 use messages::certificates::{
@@ -17,18 +17,31 @@ use metadata_state::reply::Refusal;
 use metadata_state::store::txn::Rows;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CERTIFICATE_TRUST, CERTIFICATES, NODES};
-use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-impl Registrar {
+/// Registers certificates, and keeps this server's trust list up to date.
+pub(crate) struct Certificates {
+    member: Arc<LocalMember>,
+    trust: TrustList,
+}
+
+impl Certificates {
+    pub(crate) fn new(member: &Arc<LocalMember>, trust: &TrustList) -> Self {
+        Self {
+            member: Arc::clone(member),
+            trust: trust.clone(),
+        }
+    }
+
     /// Updates the list from the rows that are applied here.
-    pub(super) fn learn(&self) {
-        refresh_trust(self.node(), &self.trust, self.config.is_some());
+    pub(crate) fn learn(&self) {
+        refresh_trust(&self.member.node, &self.trust, self.member.config.is_some());
     }
 
     async fn certificate(&self, command: CertificateCommand) -> Result<(), MetadataError> {
         // A server of an earlier build could no longer read the log.
-        let level = self.server.read(feature_level::of_cluster).await?;
+        let level = self.member.server.read(feature_level::of_cluster).await?;
         if level < feature_level::CERTIFICATES {
             return Err(Refusal::LevelTooLow.into());
         }
@@ -39,13 +52,15 @@ impl Registrar {
         {
             return Err(MetadataError::LevelTooLow(feature_level::AUDITORS));
         }
-        self.propose(ClusterCommand::Certificate(command)).await?;
+        self.member
+            .propose(ClusterCommand::Certificate(command))
+            .await?;
         self.learn();
         Ok(())
     }
 
     /// Registers the certificate of a caller.
-    pub(super) async fn note_holder(
+    pub(crate) async fn note_holder(
         &self,
         holder: &PeerCertificate,
         evidence: CertificateEvidence,
@@ -81,7 +96,7 @@ impl Registrar {
     }
 
     /// Registers a renewed certificate.
-    pub(super) async fn note_renewed(
+    pub(crate) async fn note_renewed(
         &self,
         holder: &PeerCertificate,
         shown: KeyDigest,
@@ -91,7 +106,7 @@ impl Registrar {
     }
 
     /// Registers the certificate of a token, so that nobody can make another one with its number.
-    pub(super) async fn note_token(&self, token: &JoinToken) -> Result<(), MetadataError> {
+    pub(crate) async fn note_token(&self, token: &JoinToken) -> Result<(), MetadataError> {
         let own = token.credentials().map(|own| own.certificate());
         let holder = own.ok().and_then(|own| PeerCertificate::parse(&own).ok());
         let holder = holder.ok_or_else(unexpected_reply)?;
@@ -104,13 +119,13 @@ impl Registrar {
         holder: &PeerCertificate,
         evidence: CertificateEvidence,
     ) -> Result<(), MetadataError> {
-        match self.server.read(feature_level::of_cluster).await? {
+        match self.member.server.read(feature_level::of_cluster).await? {
             feature_level::CERTIFICATES.. => self.note_holder(holder, evidence).await,
             _ => Ok(()),
         }
     }
 
-    pub(super) async fn withdraw_operator(
+    pub(crate) async fn withdraw_operator(
         &self,
         role: CertificateRole,
         number: u64,
@@ -123,26 +138,6 @@ impl Registrar {
         self.certificate(withdraw).await?;
         tracing::warn!(?role, number, "certificates were withdrawn");
         Ok(())
-    }
-}
-
-impl CallerEnrolment {
-    /// Registers a certificate that the caller has seen or made.
-    pub(super) async fn note(&self, certificate: Vec<u8>, made: bool) -> Result<(), MetadataError> {
-        let certificate = CertificateDer::from(certificate);
-        let holder = PeerCertificate::parse(&certificate);
-        let holder = holder.map_err(|error| MetadataError::Malformed(error.to_string()))?;
-        let config = self.registrar.require_config()?;
-        let is_ours = holder.identity.cluster == config.cluster;
-        if !is_ours || !config.authority.has_issued(&certificate) {
-            let text = "the certificate is not one of this cluster that is valid now".to_owned();
-            return Err(MetadataError::Malformed(text));
-        }
-        let evidence = match made && self.caller.identity.role == Role::Metadata {
-            true => CertificateEvidence::Made,
-            false => CertificateEvidence::Used,
-        };
-        self.registrar.note_holder(&holder, evidence).await
     }
 }
 
@@ -215,7 +210,7 @@ fn first_use(role: CertificateRole, number: u64) -> AllowedHolder {
 }
 
 /// The certificates of operators, monitors and auditors.
-pub(super) fn read_operators(store: &Store) -> Result<Vec<CertificateInfo>, StoreError> {
+pub(crate) fn read_operators(store: &Store) -> Result<Vec<CertificateInfo>, StoreError> {
     let mut known: Vec<CertificateInfo> = all(store).collect::<Result<_, _>>()?;
     known.retain(|info| info.role.is_person());
     Ok(known)
@@ -237,7 +232,7 @@ fn all(rows: &impl Rows) -> impl Iterator<Item = Result<CertificateInfo, StoreEr
 
 /// Updates a list from the rows that a server has applied: removed servers, and which certificates count if metadata
 /// servers make them.
-pub(super) fn refresh_trust(node: &RaftNode, trust: &TrustList, with_certificates: bool) {
+fn refresh_trust(node: &RaftNode, trust: &TrustList, with_certificates: bool) {
     let rows = node.applied_rows();
     let read = || -> Result<(), StoreError> {
         let servers = read_servers(&rows)?;

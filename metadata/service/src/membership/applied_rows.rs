@@ -2,8 +2,7 @@
 //! time passes.
 
 use super::Registrar;
-use super::clock_drift::{ClockDrift, ClockDriftMonitor};
-use crate::registrar::certificates::refresh_trust;
+use crate::local_member::clock_drift::{ClockDrift, ClockDriftMonitor};
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_state::tables::CLOCK;
 use std::sync::Arc;
@@ -35,7 +34,7 @@ impl Job<Registrar> for AppliedRows {
             report_clock_drift(self.passed, passes);
             self.passed = passes;
         }
-        refresh_trust(node, &registrar.trust, registrar.config.is_some());
+        registrar.certificates.learn();
         registrar.gate.learn(&node.applied_rows())?;
         Ok(Outcome::Idle)
     }

@@ -15,13 +15,13 @@ use std::time::Duration;
 use types::Label;
 
 impl Registrar {
-    pub(super) async fn make_token(
+    pub(crate) async fn make_token(
         &self,
         role: ServerRole,
         label: Option<Label>,
         seconds: u64,
     ) -> Result<NewToken, MetadataError> {
-        let config = self.require_config()?;
+        let config = self.member.require_config()?;
         if !TOKEN_LIFETIME_SECONDS.contains(&seconds) {
             let (least, most) = (TOKEN_LIFETIME_SECONDS.start(), TOKEN_LIFETIME_SECONDS.end());
             let text = format!("a token lives for {least} to {most} seconds");
@@ -31,7 +31,7 @@ impl Registrar {
             self.may_bind(label).await?;
         }
         self.confirm_wall().await?;
-        let reply = self.propose(ClusterCommand::AddToken {
+        let reply = self.member.propose(ClusterCommand::AddToken {
             role,
             lifetime_ms: seconds * 1000,
             label,
@@ -45,7 +45,7 @@ impl Registrar {
             .authority
             .token(config.cluster, number, role, valid, servers);
         let token = token.map_err(|error| signing_error(&error))?;
-        self.note_token(&token).await?;
+        self.certificates.note_token(&token).await?;
         let text = token.text();
         tracing::info!(number, ?role, seconds, "a token was made");
         let text = TokenText::new(text.to_string());
@@ -55,7 +55,7 @@ impl Registrar {
     /// Checks that a gateway may be limited to this label.
     async fn may_bind(&self, label: &Label) -> Result<(), MetadataError> {
         // A server of an earlier build would ignore the label, and have other rows.
-        if self.server.read(feature_level::of_cluster).await? < feature_level::GATEWAY_LABELS {
+        if self.server().read(feature_level::of_cluster).await? < feature_level::GATEWAY_LABELS {
             return Err(Refusal::LevelTooLow.into());
         }
         let ids = label.compartments.len() + label.releasability.len();
@@ -68,8 +68,8 @@ impl Registrar {
         Ok(())
     }
 
-    pub(super) async fn tokens(&self) -> Result<Vec<TokenInfo>, MetadataError> {
-        self.server.read(read_tokens).await
+    pub(crate) async fn tokens(&self) -> Result<Vec<TokenInfo>, MetadataError> {
+        self.server().read(read_tokens).await
     }
 }
 

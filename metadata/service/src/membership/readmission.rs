@@ -13,7 +13,7 @@ use types::NodeId;
 
 /// The rule that this server follows, as far as it has applied the log.
 #[derive(Debug, Default)]
-pub(super) struct ReadmissionGate {
+pub(crate) struct ReadmissionGate {
     rule: RwLock<Option<ReadmissionRule>>,
     /// Servers that were already reported as locked out.
     warned: Mutex<BTreeSet<NodeId>>,
@@ -31,7 +31,7 @@ impl ReadmissionGate {
     ///
     /// # Errors
     /// When the store is broken. The rule stays as it was then.
-    pub(super) fn learn(&self, rows: &Store) -> Result<(), StoreError> {
+    pub(crate) fn learn(&self, rows: &Store) -> Result<(), StoreError> {
         let Some(below) = READMISSION.get(rows, &())? else {
             return Ok(());
         };

@@ -1,7 +1,6 @@
 //! Takes a server out of the metadata servers. Its audit trail is handed over first.
 
-use super::Registrar;
-use super::admin_calls::membership_error;
+use super::{Registrar, membership_error};
 use messages::metadata::MetadataError;
 use messages::trail::HandoverPart;
 use metadata_core::run_to_completion;
@@ -10,8 +9,8 @@ use types::NodeId;
 
 impl Registrar {
     /// Removes a member. A leader only hands over its leadership, and the next one removes it.
-    pub(super) async fn remove_with_trail(&self, node: NodeId) -> Result<(), MetadataError> {
-        let (server, raft) = (Arc::clone(&self.server), Arc::clone(self.node()));
+    pub(crate) async fn remove_with_trail(&self, node: NodeId) -> Result<(), MetadataError> {
+        let (server, raft) = (Arc::clone(&self.member.server), Arc::clone(self.node()));
         if node == raft.id() {
             return raft.remove_member(node).await.map_err(membership_error);
         }
@@ -30,10 +29,10 @@ impl Registrar {
     }
 
     /// Removes a member that is in foreign hands. Nothing waits for it, and nothing that it says is kept.
-    pub(super) async fn remove_at_once(&self, node: NodeId) -> Result<(), MetadataError> {
+    pub(crate) async fn remove_at_once(&self, node: NodeId) -> Result<(), MetadataError> {
         let removed = self.node().remove_member(node).await;
         removed.map_err(membership_error)?;
-        self.server
+        self.server()
             .audit
             .record_departure(node, HandoverPart::Lost)
             .await;

@@ -3,7 +3,7 @@
 //! A backup moves from being written to the folder, and from there to the off-site bucket. Each server looks in that
 //! order, so a backup that moves meanwhile is found twice, and never missed.
 
-use super::Registrar;
+use super::Backups;
 use crate::recoder::BackupCensus;
 use futures::future::{BoxFuture, try_join_all};
 use messages::admin::SCHEDULED_BACKUP;
@@ -26,15 +26,15 @@ pub trait OffSiteBackups: Send + Sync {
 }
 
 /// Asks every member.
-pub(super) struct MemberCensus(pub(super) Weak<Registrar>);
+pub(crate) struct MemberCensus(pub(crate) Weak<Backups>);
 
 impl BackupCensus for MemberCensus {
     fn kept_backups(&self) -> BoxFuture<'_, Result<Vec<KeptBackup>, String>> {
         Box::pin(async {
-            let registrar = &self.0.upgrade().ok_or("the server stops")?;
-            let members = registrar.node().members().into_iter();
+            let own = &self.0.upgrade().ok_or("the server stops")?;
+            let members = own.member.node.members().into_iter();
             let lists = members.map(|member| async move {
-                let listed = registrar.backups_of(member.node, &member.address).await;
+                let listed = own.backups_of(member.node, &member.address).await;
                 listed.map_err(|why| format!("{} cannot list its backups: {why}", member.node))
             });
             let mut backups = Vec::new();
@@ -49,7 +49,7 @@ impl BackupCensus for MemberCensus {
     }
 }
 
-impl Registrar {
+impl Backups {
     /// Says where this server copies its backups to, if anywhere. Until then it cannot list them.
     pub fn set_off_site(&self, place: Option<Arc<dyn OffSiteBackups>>) {
         // There is one place for the life of a server.
@@ -58,17 +58,20 @@ impl Registrar {
 
     /// The backups that this server is writing, has in its folder, or finds off site.
     pub(crate) async fn own_kept_backups(&self) -> Result<Vec<KeptBackup>, String> {
-        let config = self.require_config().map_err(|error| error.to_string())?;
+        let config = self
+            .member
+            .require_config()
+            .map_err(|error| error.to_string())?;
         let off_site = self.off_site.get().ok_or("it is still starting")?;
         // This read also makes sure that every later backup of this server has what the leader has applied.
-        let settings = self.server.core.current_settings().await;
+        let settings = self.member.server.core.current_settings().await;
         let settings = settings.map_err(|error| error.to_string())?;
         let kept_ms = (settings.number(Setting::BACKUP_HOURS))
             .zip(settings.number(Setting::BACKUP_KEEP))
             .map(|(hours, keep)| hours.saturating_mul(keep).saturating_mul(3_600_000));
-        let history = self.node().history(config.cluster);
-        let own = Some(self.node().id());
-        let mut backups = Vec::from_iter(self.backups.being_written(self.node().id()));
+        let history = self.member.node.history(config.cluster);
+        let own = Some(self.member.node.id());
+        let mut backups = Vec::from_iter(self.being_written(self.member.node.id()));
         let mut add = |stored: Vec<StoredBackup>, server, is_rotated: bool| {
             let ours = stored.into_iter();
             for backup in ours.filter(|backup| backup.about.cluster == config.cluster) {
@@ -86,7 +89,7 @@ impl Registrar {
         };
         let local = config.backups.list()?;
         // Only a server that writes new backups removes its old ones.
-        add(local, own, self.leads());
+        add(local, own, self.member.leads());
         if let Some(place) = off_site {
             let listed = tokio::time::timeout(LIST_TIMEOUT, place.stored_backups()).await;
             add(
@@ -99,11 +102,11 @@ impl Registrar {
     }
 
     async fn backups_of(&self, member: NodeId, address: &str) -> Result<Vec<KeptBackup>, String> {
-        if member == self.node().id() {
+        if member == self.member.node.id() {
             return self.own_kept_backups().await;
         }
         let silent = "it does not answer";
-        let peer = self.node().channel_to(member, address).ok_or(silent)?;
+        let peer = self.member.node.channel_to(member, address).ok_or(silent)?;
         let answer = peer.call(BACKUPS_PATH, codec::encode(&()), 2 * LIST_TIMEOUT);
         codec::decode(&answer.await.or(Err(silent))?).map_err(|error| error.to_string())?
     }

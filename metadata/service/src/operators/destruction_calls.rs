@@ -1,9 +1,9 @@
 //! What operators ask about destructions: plans, requests, progress and receipts.
 
 use super::CallingOperator;
-use super::destruction::metadata_nodes;
 use crate::destruction::findings::waiting_objects;
 use crate::keys::reseal_walk::resealing_walks;
+use crate::ring_keys::metadata_nodes;
 use crate::side_by_side::side_by_side;
 use messages::copies::{
     CopiedObject, CopyHolder, CopyPage, CopyPosition, EqualPage, KeySearch, UNKNOWN_COPIES,
@@ -118,7 +118,7 @@ impl CallingOperator {
     ) -> Result<DestructionRequest, MetadataError> {
         let by = self.number;
         // Without its key file a server cannot erase anything.
-        self.registrar.require_config()?;
+        self.registrar.member.require_config()?;
         match self.server().destructions.propose_destruction(ask).await? {
             Reply::Done => {
                 tracing::warn!(

@@ -9,29 +9,21 @@ messages::label_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn labels(&self) -> Result<Vec<LabelEntry>, MetadataError> {
-        self.registrar.server.core.label_names().await
+        self.server().core.label_names().await
     }
 
     async fn review_labels(
         &self,
         entries: Vec<LabelEntry>,
     ) -> Result<Vec<GuardedChange>, MetadataError> {
-        self.registrar.server.core.review_labels(entries).await
+        self.server().core.review_labels(entries).await
     }
 
     async fn load_labels(&self, entries: Vec<LabelEntry>) -> Result<LabelLoad, MetadataError> {
-        self.registrar
-            .server
-            .core
-            .load_labels(self.number, entries)
-            .await
+        self.server().core.load_labels(self.number, entries).await
     }
 
     async fn relabel(&self, change: Relabel) -> Result<Relabelled, MetadataError> {
-        self.registrar
-            .server
-            .keys
-            .relabel(self.number, change)
-            .await
+        self.server().keys.relabel(self.number, change).await
     }
 }

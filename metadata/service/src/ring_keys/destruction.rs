@@ -5,7 +5,7 @@
 //! leader notes which servers have done all of this.
 //! A server that is away does it later, since the state says from which version on ring keys are kept.
 
-use super::Registrar;
+use super::RingKeys;
 use crate::recovery::config::RegistrarConfig;
 use messages::admin::ServerRole;
 use messages::destruction::ErasedBy;
@@ -71,7 +71,7 @@ pub(super) struct RowRewrite {
     done_for: Option<u64>,
 }
 
-impl Registrar {
+impl RingKeys {
     /// Takes the next step that is due on this server.
     pub(super) async fn continue_destruction(
         &self,
@@ -79,7 +79,7 @@ impl Registrar {
         age: &mut RingKeyAge,
         rewrite: &mut RowRewrite,
     ) -> Result<(), MetadataError> {
-        let (ring, open) = self.applied(|rows| {
+        let (ring, open) = self.member.applied(|rows| {
             let ring = RING_KEY.get(rows, &())?.unwrap_or_default();
             Ok((ring, open_destruction(rows)?))
         })?;
@@ -89,19 +89,25 @@ impl Registrar {
             return Ok(());
         }
         let has_old = rings.iter().any(|held| held.version() < ring.oldest);
-        if has_old && self.applied(|rows| is_clear_before(rows, ring.oldest))? {
+        if has_old
+            && self
+                .member
+                .applied(|rows| is_clear_before(rows, ring.oldest))?
+        {
             self.erase_rings(config, &ring)?;
         }
         let Some((number, row)) = open else {
             return Ok(());
         };
-        let own = self.node().id();
+        let own = self.member.node.id();
         if row.below == 0 {
-            let recovery = self.applied(|rows| RECOVERY.get(rows, &()))?;
+            let recovery = self.member.applied(|rows| RECOVERY.get(rows, &()))?;
             let recovery = recovery.unwrap_or_default();
-            if self.leads()
+            if self.member.leads()
                 && !recovery.is_stale_for(number)
-                && self.applied(|rows| is_ready_to_erase(rows, &row, &ring))?
+                && self
+                    .member
+                    .applied(|rows| is_ready_to_erase(rows, &row, &ring))?
             {
                 let kept = recovery.kept_keys(&ring);
                 let is_written = self.back_up_for(config, number, kept).await;
@@ -111,14 +117,22 @@ impl Registrar {
                     return is_written.map(drop);
                 }
                 let erase = DestructionCommand::Erase { number };
-                self.server.destructions.propose_destruction(erase).await?;
+                self.member
+                    .server
+                    .destructions
+                    .propose_destruction(erase)
+                    .await?;
             }
         } else if !has_old && !row.erased.iter().any(|by| by.node == own) {
             if rewrite.done_for != Some(number) && !self.rewrite_rows().await? {
                 return Ok(());
             }
             rewrite.done_for = Some(number);
-            let forgotten = self.node().forget_deleted_rows(number, REWRITING).await;
+            let forgotten = self
+                .member
+                .node
+                .forget_deleted_rows(number, REWRITING)
+                .await;
             if !forgotten.map_err(|error| MetadataError::Unavailable(describe(&error)))? {
                 return Ok(());
             }
@@ -128,26 +142,41 @@ impl Registrar {
                 number,
                 by: ErasedBy { node, new_root },
             };
-            if self.leads() {
-                self.server.destructions.note_erasure(erasure).await?;
+            if self.member.leads() {
+                self.member
+                    .server
+                    .destructions
+                    .note_erasure(erasure)
+                    .await?;
             } else {
                 let sent = codec::encode(&erasure);
-                let sent = self.node().call_leader(ERASED_PATH, sent, TIMEOUT).await;
+                let sent = self
+                    .member
+                    .node
+                    .call_leader(ERASED_PATH, sent, TIMEOUT)
+                    .await;
                 sent.map_err(unavailable)?;
             }
-        } else if self.leads() && self.missing_erasures(&row)?.is_empty() {
+        } else if self.member.leads() && self.missing_erasures(&row)?.is_empty() {
             let (copy, settings) = (
-                self.server.recovery.copy_progress(),
-                &self.server.core.settings,
+                self.member.server.recovery.copy_progress(),
+                &self.member.server.core.settings,
             );
-            let uncleared = self.applied(|rows| copy.uncleared_disks(rows, settings, row.below))?;
+            let uncleared = self
+                .member
+                .applied(|rows| copy.uncleared_disks(rows, settings, row.below))?;
             let Some(uncleared) = uncleared else {
                 return Ok(());
             };
             let end = DestructionCommand::End { number, uncleared };
-            self.server.destructions.propose_destruction(end).await?;
+            self.member
+                .server
+                .destructions
+                .propose_destruction(end)
+                .await?;
             tracing::warn!(number, "what was deleted is destroyed");
-            self.server
+            self.member
+                .server
                 .core
                 .record_event(EventKind::Action, &format!("destruction {number} is done"))
                 .await;
@@ -155,19 +184,11 @@ impl Registrar {
         Ok(())
     }
 
-    pub(crate) fn applied<T>(
-        &self,
-        read: impl FnOnce(&Store) -> Result<T, StoreError>,
-    ) -> Result<T, MetadataError> {
-        let read = read(&self.node().applied_rows());
-        read.map_err(|error| MetadataError::Unavailable(error.to_string()))
-    }
-
     /// Writes the rows into new files for a while. Returns whether the old files are gone.
     async fn rewrite_rows(&self) -> Result<bool, MetadataError> {
         let (store, likely) = (
-            self.node().applied_rows(),
-            self.node().likely_row_bytes().await,
+            self.member.node.applied_rows(),
+            self.member.node.likely_row_bytes().await,
         );
         let written = tokio::task::spawn_blocking(move || store.rewrite_for(REWRITING, likely));
         let written = written
@@ -179,7 +200,11 @@ impl Registrar {
     fn erase_rings(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {
         let erased = config.secrets.erase_before(ring.oldest);
         erased.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
-        self.server.core.keyring.forget_rings_before(ring.oldest);
+        self.member
+            .server
+            .core
+            .keyring
+            .forget_rings_before(ring.oldest);
         tracing::warn!(
             before = ring.oldest,
             "this server has erased earlier ring keys: the copies of its key files that you keep open only earlier backups"
@@ -213,7 +238,7 @@ impl Registrar {
             return Ok(false);
         }
         let earlier_failure = self.backups.failure_of(&name);
-        match timeout(BACKUP_WAIT, self.start_backup(name)?).await {
+        match timeout(BACKUP_WAIT, self.backups.start_backup(name)?).await {
             Ok(written) => written.map(|_| true).map_err(MetadataError::Unavailable),
             Err(_) => earlier_failure.map_or(Ok(false), |why| Err(MetadataError::Unavailable(why))),
         }
@@ -221,8 +246,8 @@ impl Registrar {
 
     /// The metadata servers that may still have the erased ring keys.
     fn missing_erasures(&self, row: &DestructionRow) -> Result<BTreeSet<NodeId>, MetadataError> {
-        let mut missing = self.applied(|rows| metadata_nodes(rows, false))?;
-        missing.extend(self.node().members().iter().map(|member| member.node));
+        let mut missing = self.member.applied(|rows| metadata_nodes(rows, false))?;
+        missing.extend(self.member.node.members().iter().map(|member| member.node));
         for by in &row.erased {
             missing.remove(&by.node);
         }
@@ -231,7 +256,7 @@ impl Registrar {
 }
 
 /// The metadata servers that have joined with a token, and are or are not removed.
-pub(super) fn metadata_nodes(store: &Store, removed: bool) -> Result<BTreeSet<NodeId>, StoreError> {
+pub(crate) fn metadata_nodes(store: &Store, removed: bool) -> Result<BTreeSet<NodeId>, StoreError> {
     let mut nodes = BTreeSet::new();
     for row in NODES.entries(store, &[]) {
         let (node, row) = row?;

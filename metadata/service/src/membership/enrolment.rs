@@ -12,7 +12,7 @@ use messages::admin::{
 use messages::events::EventKind;
 use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
-use metadata_state::command::ClusterCommand;
+use metadata_state::command::{CertificateEvidence, ClusterCommand};
 use metadata_state::reply::Reply;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -40,7 +40,7 @@ impl CallerEnrolment {
     /// A renewed certificate has the names of the old one, whatever the request says. Otherwise a server could get the
     /// gateway's name, and clients would take it for the gateway.
     async fn renew(&self, request: Vec<u8>, asked: Vec<String>) -> Result<String, MetadataError> {
-        let config = self.registrar.require_config()?;
+        let config = self.registrar.member.require_config()?;
         let PeerCertificate {
             identity: caller,
             names,
@@ -64,9 +64,33 @@ impl CallerEnrolment {
             .ok()
             .and_then(|own| PeerCertificate::parse(&own).ok());
         let renewed = renewed.ok_or_else(unexpected_reply)?;
-        self.registrar.note_renewed(&renewed, *shown).await?;
+        self.registrar
+            .certificates
+            .note_renewed(&renewed, *shown)
+            .await?;
         tracing::info!(%caller, ?names, "a certificate was renewed");
         Ok(certificate)
+    }
+
+    /// Registers a certificate that the caller has seen or made.
+    async fn note(&self, certificate: Vec<u8>, made: bool) -> Result<(), MetadataError> {
+        let certificate = CertificateDer::from(certificate);
+        let holder = PeerCertificate::parse(&certificate);
+        let holder = holder.map_err(|error| MetadataError::Malformed(error.to_string()))?;
+        let config = self.registrar.member.require_config()?;
+        let is_ours = holder.identity.cluster == config.cluster;
+        if !is_ours || !config.authority.has_issued(&certificate) {
+            let text = "the certificate is not one of this cluster that is valid now".to_owned();
+            return Err(MetadataError::Malformed(text));
+        }
+        let evidence = match made && self.caller.identity.role == Role::Metadata {
+            true => CertificateEvidence::Made,
+            false => CertificateEvidence::Used,
+        };
+        self.registrar
+            .certificates
+            .note_holder(&holder, evidence)
+            .await
     }
 }
 
@@ -77,11 +101,11 @@ impl Registrar {
     /// # Errors
     /// When the service does not answer.
     pub async fn note_first(&self, key: &[u8], address: String) -> Result<NodeId, MetadataError> {
-        let core = &self.server.core;
+        let core = &self.member.server.core;
         core.raise_level_to(core.config.first_level).await?;
         let role = ServerRole::Metadata;
         let lifetime_ms = 1000 * TOKEN_LIFETIME_SECONDS.start();
-        let made = self.propose(ClusterCommand::AddToken {
+        let made = self.member.propose(ClusterCommand::AddToken {
             role,
             lifetime_ms,
             label: None,
@@ -89,7 +113,7 @@ impl Registrar {
         let Reply::Token(token) = made.await? else {
             return Err(unexpected_reply());
         };
-        let used = self.propose(ClusterCommand::UseToken {
+        let used = self.member.propose(ClusterCommand::UseToken {
             token,
             key: Sha256::digest(key).into(),
             address: Some(address),
@@ -116,7 +140,7 @@ impl Registrar {
     }
 
     async fn enrol(&self, token: u64, asked: EnrolRequest) -> Result<EnrolResponse, MetadataError> {
-        let config = self.require_config()?;
+        let config = self.member.require_config()?;
         let malformed = |error: &AuthorityError| {
             let text = format!("the request for a certificate: {error}");
             MetadataError::Malformed(text)
@@ -132,7 +156,7 @@ impl Registrar {
         let key = ca::requested_key(&asked.request).map_err(|error| malformed(&error))?;
         // This comes before the token is used up.
         self.confirm_wall().await?;
-        let reply = self.propose(ClusterCommand::UseToken {
+        let reply = self.member.propose(ClusterCommand::UseToken {
             token,
             key: Sha256::digest(&key).into(),
             address: asked.address.clone(),
@@ -140,7 +164,7 @@ impl Registrar {
         let Reply::Enrolled { node, role, label } = reply.await? else {
             return Err(unexpected_reply());
         };
-        self.learn();
+        self.certificates.learn();
         let identity = Identity::server(config.cluster, role.into(), node).with_label(label);
         let signed = config
             .authority
@@ -148,7 +172,7 @@ impl Registrar {
         let certificate = signed.map_err(|error| malformed(&error))?;
         tracing::info!(token, %identity, names = ?asked.names, "a server has joined by a token");
         let joined = format!("{node} has joined as a {} server", identity.role);
-        self.server
+        self.server()
             .core
             .record_event(EventKind::Action, &joined)
             .await;

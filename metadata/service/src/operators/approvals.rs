@@ -18,7 +18,7 @@ messages::approval_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn key_rule(&self) -> Result<KeyRule, MetadataError> {
-        self.registrar.server.read(read_rule).await
+        self.server().read(read_rule).await
     }
 
     async fn cluster_settings(&self) -> Result<SettingsReport, MetadataError> {
@@ -36,7 +36,7 @@ impl CallingOperator {
     }
 
     async fn decide(&self, command: ApprovalCommand) -> Result<Reply, MetadataError> {
-        let server = &self.registrar.server;
+        let server = self.server();
         // A server of an earlier build could no longer read the log.
         if server.read(feature_level::of_cluster).await? < feature_level::APPROVALS {
             return Err(MetadataError::LevelTooLow(feature_level::APPROVALS));

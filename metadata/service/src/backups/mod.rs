@@ -7,33 +7,47 @@
 //!
 //! There is one backup at a time. The result of the last one is known until another begins, or this server stops.
 
-use super::{POLL_INTERVAL, Registrar};
+mod census;
+
+pub(crate) use census::MemberCensus;
+pub use census::OffSiteBackups;
+
+use crate::local_member::LocalMember;
 use crate::recovery::config::RegistrarConfig;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use messages::admin::{BackupInfo, BackupProgress, SCHEDULED_BACKUP};
 use messages::metadata::MetadataError;
 use messages::recoding::{BackupSpan, KeptBackup};
-use messages::recovery::{BackupCopyStatus, RecoveryStatus};
+use messages::recovery::{BackupCopyStatus, RecoveryStatus, ServerBackups};
 use metadata_raft::{BackupAttachments, BackupDescription, BackupError, ClusterHistory, RaftNode};
 use metadata_state::feature_level;
-use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY};
-use parking_lot::{Mutex, MutexGuard};
+use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY, RingRow};
+use parking_lot::Mutex;
 use seal::RingKey;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::task::AbortHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use types::NodeId;
 
 /// How long a call for the progress waits for the backup to end.
 const PROGRESS_WAIT: Duration = Duration::from_secs(1);
 /// The same for the command of an earlier build, which asks once and gives up after ten seconds.
 const LEGACY_WAIT: Duration = Duration::from_secs(8);
+/// How long a backup waits for a key that is due.
+const RING_KEY_WAIT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The backup that is being written, or was written last.
-#[derive(Default)]
-pub(super) struct LastBackup(Mutex<Option<BackupJob>>);
+/// Writes and lists the backups of this server.
+pub struct Backups {
+    member: Arc<LocalMember>,
+    /// The backup that is being written, or was written last.
+    last: Mutex<Option<BackupJob>>,
+    /// Set once it is known where this server copies its backups to, if anywhere.
+    off_site: OnceLock<Option<Arc<dyn OffSiteBackups>>>,
+    this: Weak<Self>,
+}
 
 struct BackupJob {
     name: String,
@@ -51,52 +65,36 @@ impl Drop for BackupJob {
     }
 }
 
-impl LastBackup {
-    pub(super) fn is_writing_other_than(&self, name: &str) -> bool {
-        self.last()
-            .as_ref()
-            .is_some_and(|last| last.name != name && !last.task.is_finished())
-    }
-
-    /// Why the last backup has failed, if it had this name.
-    pub(super) fn failure_of(&self, name: &str) -> Option<String> {
-        let outcome = self
-            .last()
-            .as_ref()
-            .filter(|last| last.name == name)?
-            .outcome
-            .clone();
-        outcome.now_or_never()?.err()
-    }
-
-    fn last(&self) -> MutexGuard<'_, Option<BackupJob>> {
-        self.0.lock()
-    }
-
-    /// The backup that this server is writing.
-    pub(super) fn being_written(&self, server: NodeId) -> Option<KeptBackup> {
-        let last = self.last();
-        let job = last.as_ref().filter(|job| !job.task.is_finished())?;
-        Some(KeptBackup {
-            name: job.name.clone(),
-            server: Some(server),
-            span: BackupSpan {
-                revision: job.revision,
-                ..BackupSpan::EVERYTHING
-            },
-            expires: None,
-        })
-    }
-}
-
-impl Registrar {
+impl Backups {
     /// The name of the job that follows the schedule. Each written backup wakes it, so that it no longer counts as failing.
     pub const BACKUP_JOB: &str = "backups";
 
+    pub(crate) fn new(member: &Arc<LocalMember>) -> Arc<Self> {
+        let (server, node) = (&member.server, &member.node);
+        if let Some(config) = &member.config {
+            *server.recovery.own_backups() = Some(ServerBackups {
+                server: node.id(),
+                newest: None,
+                failure: None,
+                copies: None,
+                unlisted: None,
+            });
+            server
+                .recovery
+                .record_newest_backup(&config.backups, node.history(config.cluster));
+        }
+        Arc::new_cyclic(|this| Self {
+            member: Arc::clone(member),
+            last: Mutex::default(),
+            off_site: OnceLock::new(),
+            this: Weak::clone(this),
+        })
+    }
+
     /// Begins a backup, or continues the one with this name.
-    pub(super) fn start_backup(&self, name: String) -> Result<BackupOutcome, MetadataError> {
-        let config = Arc::clone(self.require_config()?);
-        let mut last = self.backups.last();
+    pub(crate) fn start_backup(&self, name: String) -> Result<BackupOutcome, MetadataError> {
+        let config = Arc::clone(self.member.require_config()?);
+        let mut last = self.last.lock();
         if let Some(last) = last.as_ref().filter(|last| !last.task.is_finished()) {
             if last.name == name {
                 return Ok(last.outcome.clone());
@@ -104,7 +102,7 @@ impl Registrar {
             let text = format!("another backup is being written: {}", last.name);
             return Err(MetadataError::MembersUnchanged(text));
         }
-        let revision = self.applied(|rows| REVISION.get(rows, &()))?;
+        let revision = self.member.applied(|rows| REVISION.get(rows, &()))?;
         let written = tokio::spawn(write(self.this.clone(), config, name.clone()));
         let task = written.abort_handle();
         let outcome = written.map(|ended| ended.unwrap_or_else(|error| Err(error.to_string())));
@@ -123,19 +121,19 @@ impl Registrar {
     /// # Errors
     /// Another backup is being written, or the name is taken.
     pub fn begin_scheduled_backup(&self, name: String) -> Result<NodeId, MetadataError> {
-        self.start_backup(name).map(|_| self.node().id())
+        self.start_backup(name).map(|_| self.member.node.id())
     }
 
     /// The progress of a backup with this name that a server has begun.
-    pub(super) async fn backed_up(
+    pub(crate) async fn backed_up(
         &self,
         by: NodeId,
         name: String,
     ) -> Result<BackupProgress, MetadataError> {
-        let folder = &self.require_config()?.backups.path;
+        let folder = &self.member.require_config()?.backups.path;
         let outcome = {
-            let last = self.backups.last();
-            let this = |last: &&BackupJob| by == self.node().id() && last.name == name;
+            let last = self.last.lock();
+            let this = |last: &&BackupJob| by == self.member.node.id() && last.name == name;
             last.as_ref().filter(this).map(|last| last.outcome.clone())
         };
         let Some(outcome) = outcome else {
@@ -147,14 +145,14 @@ impl Registrar {
             Ok(Ok(written)) => BackupProgress::Written(written),
             Ok(Err(why)) => BackupProgress::Failed(why),
             Err(_) => {
-                let (bytes, all_bytes) = self.node().backup_progress(folder, &name).await;
+                let (bytes, all_bytes) = self.member.node.backup_progress(folder, &name).await;
                 BackupProgress::Writing { bytes, all_bytes }
             }
         })
     }
 
     /// Begins a backup, and waits for its end.
-    pub(super) async fn backup(&self, name: String) -> Result<BackupInfo, MetadataError> {
+    pub(crate) async fn backup(&self, name: String) -> Result<BackupInfo, MetadataError> {
         refuse_scheduled_name(&name)?;
         let outcome = self.start_backup(name)?;
         match timeout(LEGACY_WAIT, outcome).await {
@@ -172,7 +170,10 @@ impl Registrar {
     /// # Errors
     /// When this server writes none.
     pub fn history(&self) -> Result<ClusterHistory, MetadataError> {
-        Ok(self.node().history(self.require_config()?.cluster))
+        Ok(self
+            .member
+            .node
+            .history(self.member.require_config()?.cluster))
     }
 
     /// Looks at the folder of backups again, and returns whether the cluster could be restored.
@@ -180,23 +181,26 @@ impl Registrar {
     /// # Errors
     /// When this server has no such folder, or cannot read the rows now.
     pub async fn look_at_backups(&self) -> Result<RecoveryStatus, MetadataError> {
-        let folder = &self.require_config()?.backups;
-        self.server
+        let folder = &self.member.require_config()?.backups;
+        self.member
+            .server
             .recovery
             .record_newest_backup(folder, self.history()?);
-        let status = self.server.recovery.recovery().await?;
+        let status = self.member.server.recovery.recovery().await?;
         status.ok_or_else(metadata_core::errors::unexpected_reply)
     }
 
     /// Whether deletions are held since a restore, as far as this server has applied the log. True if it cannot tell.
     pub fn may_hold_deletions(&self) -> bool {
-        let held = self.applied(|rows| DELETION_HOLD.contains(rows, &()));
+        let held = self
+            .member
+            .applied(|rows| DELETION_HOLD.contains(rows, &()));
         held.unwrap_or(true)
     }
 
     /// Records why a scheduled backup has failed, for the status. The next backup that succeeds clears it.
     pub fn record_backup_failure(&self, failure: Option<String>) {
-        if let Some(backups) = &mut *self.server.recovery.own_backups() {
+        if let Some(backups) = &mut *self.member.server.recovery.own_backups() {
             backups.failure = failure;
         }
     }
@@ -209,9 +213,60 @@ impl Registrar {
         metrics::gauge!("strongroom_metadata_backup_copies_waiting").set(copies.waiting);
         metrics::gauge!("strongroom_metadata_backup_copy_failing")
             .set(u8::from(copies.failure.is_some()));
-        if let Some(backups) = &mut *self.server.recovery.own_backups() {
+        if let Some(backups) = &mut *self.member.server.recovery.own_backups() {
             backups.copies = Some(copies);
         }
+    }
+
+    /// The key for a backup. No removed server knows it.
+    pub(crate) async fn backup_ring(&self, config: &RegistrarConfig) -> Result<RingKey, String> {
+        let deadline = Instant::now() + RING_KEY_WAIT;
+        loop {
+            let row = RING_KEY.get(&*self.member.node.applied_rows(), &());
+            let row = row.map_err(|error| error.to_string())?.unwrap_or_default();
+            if !row.is_due() {
+                return Ok(ring_key_in_use(config, &row));
+            }
+            if Instant::now() > deadline {
+                let text = "a metadata server was removed, and most of the others have not got the new ring key yet";
+                return Err(text.to_owned());
+            }
+            tokio::time::sleep(POLL_INTERVAL / 5).await;
+        }
+    }
+
+    pub(crate) fn is_writing_other_than(&self, name: &str) -> bool {
+        self.last
+            .lock()
+            .as_ref()
+            .is_some_and(|last| last.name != name && !last.task.is_finished())
+    }
+
+    /// Why the last backup has failed, if it had this name.
+    pub(crate) fn failure_of(&self, name: &str) -> Option<String> {
+        let outcome = self
+            .last
+            .lock()
+            .as_ref()
+            .filter(|last| last.name == name)?
+            .outcome
+            .clone();
+        outcome.now_or_never()?.err()
+    }
+
+    /// The backup that this server is writing.
+    fn being_written(&self, server: NodeId) -> Option<KeptBackup> {
+        let last = self.last.lock();
+        let job = last.as_ref().filter(|job| !job.task.is_finished())?;
+        Some(KeptBackup {
+            name: job.name.clone(),
+            server: Some(server),
+            span: BackupSpan {
+                revision: job.revision,
+                ..BackupSpan::EVERYTHING
+            },
+            expires: None,
+        })
     }
 
     /// What a backup under this ring key has besides the rows. `None` below the feature level for that.
@@ -220,7 +275,7 @@ impl Registrar {
         config: &RegistrarConfig,
         ring: &RingKey,
     ) -> Result<Option<BackupAttachments>, String> {
-        let read = self.applied(|rows| {
+        let read = self.member.applied(|rows| {
             let level = feature_level::of_cluster(rows)?;
             Ok((level, RECOVERY.get(rows, &())?, RING_KEY.get(rows, &())?))
         });
@@ -236,7 +291,7 @@ impl Registrar {
             sealed.map(|sealed| (key.id(), sealed))
         });
         Ok(Some(BackupAttachments {
-            written: self.server.core.log.wall_now(),
+            written: self.member.server.core.log.wall_now(),
             is_unreleased: self.may_hold_deletions(),
             settings: config.wrapped_settings(ring).into(),
             keys: keys.transpose()?,
@@ -245,7 +300,7 @@ impl Registrar {
 }
 
 /// Only the last few backups with such names are kept. So one operator could push out all real ones.
-pub(super) fn refuse_scheduled_name(name: &str) -> Result<(), MetadataError> {
+pub(crate) fn refuse_scheduled_name(name: &str) -> Result<(), MetadataError> {
     match name.starts_with(SCHEDULED_BACKUP) {
         true => Err(MetadataError::Malformed(format!(
             "names that begin with {SCHEDULED_BACKUP} belong to the schedule; choose another name"
@@ -255,27 +310,28 @@ pub(super) fn refuse_scheduled_name(name: &str) -> Result<(), MetadataError> {
 }
 
 async fn write(
-    registrar: Weak<Registrar>,
+    backups: Weak<Backups>,
     config: Arc<RegistrarConfig>,
     name: String,
 ) -> Result<BackupInfo, String> {
     let written = loop {
-        if let Some(written) = write_folder(&registrar, &config, &name).await.transpose() {
+        if let Some(written) = write_folder(&backups, &config, &name).await.transpose() {
             break written;
         }
     };
-    let registrar = registrar.upgrade().ok_or("the server stops")?;
-    registrar
+    let backups = backups.upgrade().ok_or("the server stops")?;
+    backups
+        .member
         .server
         .recovery
-        .record_newest_backup(&config.backups, registrar.node().history(config.cluster));
+        .record_newest_backup(&config.backups, backups.member.node.history(config.cluster));
     let about =
         written.inspect_err(|why| tracing::error!(name, why, "a backup was not written"))?;
     tracing::info!(name, entry = about.entry, "a backup was written");
-    registrar.record_backup_failure(None);
-    registrar.server.core.jobs.wake(Registrar::BACKUP_JOB);
+    backups.record_backup_failure(None);
+    backups.member.server.core.jobs.wake(Backups::BACKUP_JOB);
     Ok(BackupInfo {
-        node: registrar.node().id(),
+        node: backups.member.node.id(),
         folder: config.backups.path.join(name).display().to_string(),
         entry: about.entry,
         ring: (about.ring > 1).then_some(about.ring),
@@ -284,16 +340,16 @@ async fn write(
 
 /// `None` if the ring key was replaced meanwhile, and nothing was written under the old one.
 async fn write_folder(
-    registrar: &Weak<Registrar>,
+    backups: &Weak<Backups>,
     config: &RegistrarConfig,
     name: &str,
 ) -> Result<Option<BackupDescription>, String> {
-    let registrar = registrar.upgrade().ok_or("the server stops")?;
-    let ring = &registrar.backup_ring(config).await?;
+    let backups = backups.upgrade().ok_or("the server stops")?;
+    let ring = &backups.backup_ring(config).await?;
     // Before the snapshot, so that the rows are at least as new as the recovery key.
-    let attachments = registrar.attachments(config, ring)?;
-    let node = Arc::clone(registrar.node());
-    drop(registrar);
+    let attachments = backups.attachments(config, ring)?;
+    let node = Arc::clone(&backups.member.node);
+    drop(backups);
     let provider = seal::provider::default();
     tokio::select! {
         written = node.backup(&config.backups.path, name, provider, ring, config.cluster, attachments) => {
@@ -311,4 +367,12 @@ async fn until_deposed(node: &RaftNode) {
     while known.leader == Some(node.id()) {
         known = node.leadership_after(known, POLL_INTERVAL).await;
     }
+}
+
+/// The key in use, or the only one if it was never replaced.
+fn ring_key_in_use(config: &RegistrarConfig, row: &RingRow) -> RingKey {
+    let rings = config.secrets.rings();
+    let used = rings.iter().find(|ring| ring.version() == row.used);
+    let used = used.or(rings.first());
+    used.expect("a secrets file holds a ring key").clone()
 }

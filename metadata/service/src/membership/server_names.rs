@@ -1,7 +1,6 @@
 //! Names and addresses of servers.
 
-use super::Registrar;
-use super::admin_calls::membership_error;
+use super::{Registrar, membership_error};
 use messages::metadata::MetadataError;
 use metadata_state::command::ClusterCommand;
 use metadata_state::feature_level;
@@ -11,18 +10,18 @@ use types::server_names::{NamedServer, SERVER_NAME_RULE, ServerNames, is_server_
 use types::{HostAddress, NodeId};
 
 impl Registrar {
-    pub(super) async fn server_names(&self) -> Result<ServerNames, MetadataError> {
-        self.server.read(read_names).await
+    pub(crate) async fn server_names(&self) -> Result<ServerNames, MetadataError> {
+        self.server().read(read_names).await
     }
 
-    pub(super) async fn set_address(
+    pub(crate) async fn set_address(
         &self,
         node: NodeId,
         address: HostAddress,
     ) -> Result<(), MetadataError> {
         let is_member = self.node().membership().1.contains_key(&node.get());
         match self
-            .server
+            .server()
             .core
             .require_level(feature_level::MOVED_SERVERS)
             .await
@@ -32,7 +31,8 @@ impl Registrar {
             allowed => {
                 allowed?;
                 let address = address.to_string();
-                self.propose(ClusterCommand::SetAddress { node, address })
+                self.member
+                    .propose(ClusterCommand::SetAddress { node, address })
                     .await?;
             }
         }
@@ -40,7 +40,7 @@ impl Registrar {
         set.map_err(membership_error)
     }
 
-    pub(super) async fn name_server(
+    pub(crate) async fn name_server(
         &self,
         node: NodeId,
         name: Option<String>,
@@ -49,11 +49,12 @@ impl Registrar {
         if name.as_deref().is_some_and(|name| !is_server_name(name)) {
             return Err(MetadataError::Malformed(SERVER_NAME_RULE.to_owned()));
         }
-        self.server
+        self.server()
             .core
             .require_level(feature_level::SERVER_NAMES)
             .await?;
-        self.propose(ClusterCommand::NameServer { node, name })
+        self.member
+            .propose(ClusterCommand::NameServer { node, name })
             .await
             .map(drop)
     }

@@ -1,4 +1,4 @@
-//! What operators ask of the metadata servers, and how servers join the cluster.
+//! How servers join and leave the cluster.
 //!
 //! ```text
 //! operator -> create_token: a number in the log, and a certificate for the joining server, signed here
@@ -7,97 +7,49 @@
 //! server   -> renew:   gets a new certificate for the same identity
 //! ```
 
-mod admin_calls;
 mod applied_rows;
-mod approvals;
-mod backups;
-mod certificates;
-mod clock_drift;
-mod cluster_settings;
-mod destruction;
-mod destruction_calls;
-mod directory_calls;
-mod downtime;
 mod enrolment;
-mod event_calls;
-mod job_calls;
-mod kept_backups;
-mod label_calls;
-mod lag_metrics;
 mod member_removal;
 mod readers;
 mod readmission;
-mod recoding_calls;
-mod recovery;
-mod ring_key_rotation;
 mod server_names;
-mod site_calls;
 mod tokens;
-mod trail_calls;
 
 pub(crate) use enrolment::CallerEnrolment;
-pub use kept_backups::OffSiteBackups;
 
+use crate::backups::{Backups, MemberCensus};
+use crate::certificates::Certificates;
+use crate::local_member::LocalMember;
+use crate::local_member::lag_metrics::LagMetrics;
 use crate::recovery::Recovery;
 use crate::recovery::config::RegistrarConfig;
 use crate::recovery::disk_copy::keeper::{self, KeeperHost};
+use crate::ring_keys::{RingKeys, Rotation};
 use crate::server::MetadataServer;
-use backups::LastBackup;
-use ca::{Identity, Role, TrustList};
+use ca::{Identity, TrustList};
 use jobs::Schedule;
 use messages::admin::{ServerInfo, ServerRole};
 use messages::metadata::MetadataError;
-use messages::recovery::ServerBackups;
 use metadata_core::rows::read_servers;
-use metadata_raft::RaftNode;
-use metadata_state::command::{ClusterCommand, Command};
-use metadata_state::reply::Reply;
+use metadata_raft::{MembershipError, RaftNode};
 use metadata_state::tables::{NODES, NodeRow};
 use readmission::ReadmissionGate;
 use rpc::AddressResolver;
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use types::NodeId;
 
 /// How often removed servers and withdrawn certificates are looked up.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The calls of operators and of joining servers.
+/// Keeps the membership, and owns the other parts that need this server's Raft node.
 pub struct Registrar {
-    server: Arc<MetadataServer>,
-    node: Arc<RaftNode>,
-    /// `None`: servers do not join through this server.
-    config: Option<Arc<RegistrarConfig>>,
-    backups: LastBackup,
-    /// Set once it is known where this server copies its backups to, if anywhere.
-    off_site: OnceLock<Option<Arc<dyn OffSiteBackups>>>,
-    trust: TrustList,
-    gate: Arc<ReadmissionGate>,
-    this: Weak<Self>,
-}
-
-/// The registrar for one operator, monitor or auditor. It answers the calls that may have to know who asks, such as
-/// those that take two operators.
-pub(crate) struct CallingOperator {
-    registrar: Arc<Registrar>,
-    /// The number in the caller's certificate.
-    pub(crate) number: u64,
-    role: Role,
-}
-
-impl CallingOperator {
-    pub(crate) fn new(registrar: &Arc<Registrar>, holder: &Identity) -> Self {
-        Self {
-            registrar: Arc::clone(registrar),
-            number: holder.number(),
-            role: holder.role,
-        }
-    }
-
-    pub(crate) fn server(&self) -> &MetadataServer {
-        &self.registrar.server
-    }
+    pub(crate) member: Arc<LocalMember>,
+    pub(crate) certificates: Certificates,
+    pub(crate) ring_keys: Arc<RingKeys>,
+    backups: Arc<Backups>,
+    pub(crate) gate: Arc<ReadmissionGate>,
 }
 
 impl Registrar {
@@ -109,72 +61,74 @@ impl Registrar {
         trust: &TrustList,
     ) -> Arc<Self> {
         let gate = Arc::new(ReadmissionGate::default());
-        if let Some(config) = &config {
-            *server.recovery.own_backups() = Some(ServerBackups {
-                server: node.id(),
-                newest: None,
-                failure: None,
-                copies: None,
-                unlisted: None,
-            });
-            server
-                .recovery
-                .record_newest_backup(&config.backups, node.history(config.cluster));
-        }
-        // The gate has to know who may be admitted before anybody calls.
-        if let Err(error) = gate.learn(&node.applied_rows()) {
-            tracing::debug!(%error, "the servers cannot be read now");
-        }
-        let registrar = Arc::new_cyclic(|registrar| Self {
+        let member = Arc::new(LocalMember {
             server,
             node,
             config,
-            backups: LastBackup::default(),
-            off_site: OnceLock::new(),
-            trust: trust.clone(),
-            gate,
-            this: Weak::clone(registrar),
         });
-        if registrar.config.is_some() {
-            let census = kept_backups::MemberCensus(Arc::downgrade(&registrar));
-            registrar.server.recoder.list_backups_by(Arc::new(census));
+        let backups = Backups::new(&member);
+        // The gate has to know who may be admitted before anybody calls.
+        if let Err(error) = gate.learn(&member.node.applied_rows()) {
+            tracing::debug!(%error, "the servers cannot be read now");
+        }
+        let registrar = Arc::new(Self {
+            certificates: Certificates::new(&member, trust),
+            ring_keys: RingKeys::new(&member, &backups),
+            member,
+            backups,
+            gate,
+        });
+        if registrar.member.config.is_some() {
+            let census = MemberCensus(Arc::downgrade(&registrar.backups));
+            registrar
+                .member
+                .server
+                .recoder
+                .list_backups_by(Arc::new(census));
         }
         registrar.start_jobs();
         registrar
     }
 
     fn start_jobs(self: &Arc<Self>) {
-        let (jobs, each_second) = (&self.server.core.jobs, Schedule::every(POLL_INTERVAL));
+        let (jobs, each_second) = (
+            &self.member.server.core.jobs,
+            Schedule::every(POLL_INTERVAL),
+        );
         jobs.start(
             "admission of servers",
             each_second,
             self,
             applied_rows::AppliedRows::new(),
         );
-        if self.config.is_some() {
-            let rotation = ring_key_rotation::RingKeys::default();
+        if self.member.config.is_some() {
             jobs.start(
                 "rotation of the ring key",
                 each_second.pause_first(),
-                self,
-                rotation,
+                &self.ring_keys,
+                Rotation::default(),
             );
         }
         let seldom = Schedule::every(10 * POLL_INTERVAL).first_after(POLL_INTERVAL);
-        jobs.start("lag of replication", seldom, self, lag_metrics::LagMetrics);
+        jobs.start("lag of replication", seldom, &self.member, LagMetrics);
         let copy = keeper::follow(Arc::<Self>::downgrade(self));
         jobs.run_beside("copy on the data disks", Box::pin(copy));
-        self.server.health.start_events();
+        self.server().health.start_events();
     }
 
     /// The service behind it.
     pub fn server(&self) -> &Arc<MetadataServer> {
-        &self.server
+        &self.member.server
+    }
+
+    /// The backups of this server.
+    pub fn backups(&self) -> &Backups {
+        &self.backups
     }
 
     /// Whether this server leads, as far as it knows.
     pub fn leads(&self) -> bool {
-        self.node().leadership().leader == Some(self.node().id())
+        self.member.leads()
     }
 
     /// Addresses of storage servers, as far as this server has applied the log.
@@ -192,11 +146,11 @@ impl Registrar {
 
     /// The address of a storage server in this process.
     fn local_address(&self, node: NodeId) -> Option<String> {
-        let address = self.config.as_ref()?.local_storage.resolve(node)?;
+        let address = self.member.config.as_ref()?.local_storage.resolve(node)?;
         Some(address.to_string())
     }
 
-    fn with_local_address(&self, server: ServerInfo) -> ServerInfo {
+    pub(crate) fn with_local_address(&self, server: ServerInfo) -> ServerInfo {
         match self.local_address(server.node) {
             None => server,
             address => ServerInfo {
@@ -208,7 +162,7 @@ impl Registrar {
     }
 
     /// Refuses to remove the server that is this process in every role.
-    fn refuse_own_process(&self, node: NodeId) -> Result<(), MetadataError> {
+    pub(crate) fn refuse_own_process(&self, node: NodeId) -> Result<(), MetadataError> {
         if self.local_address(node).is_none() {
             return Ok(());
         }
@@ -224,24 +178,12 @@ impl Registrar {
 
     /// The server's part in Raft.
     pub fn node(&self) -> &Arc<RaftNode> {
-        &self.node
-    }
-
-    async fn propose(&self, command: ClusterCommand) -> Result<Reply, MetadataError> {
-        let command = Command::Cluster(command);
-        self.server.core.propose(command).await
-    }
-
-    fn require_config(&self) -> Result<&Arc<RegistrarConfig>, MetadataError> {
-        self.config.as_ref().ok_or_else(|| {
-            let text = "the cluster's authority is not kept by its metadata servers";
-            MetadataError::MembersUnchanged(text.to_owned())
-        })
+        &self.member.node
     }
 
     /// The row of a server that is in the cluster.
-    async fn row(&self, node: NodeId) -> Result<NodeRow, MetadataError> {
-        let row = self.server.read(move |store| NODES.get(store, &node));
+    pub(crate) async fn row(&self, node: NodeId) -> Result<NodeRow, MetadataError> {
+        let row = self.server().read(move |store| NODES.get(store, &node));
         let row = row.await?;
         let row = row.filter(|row| row.removed.is_none() && !row.held);
         row.ok_or(MetadataError::NoSuchServer)
@@ -250,15 +192,22 @@ impl Registrar {
 
 impl KeeperHost for Registrar {
     fn recovery(&self) -> Arc<Recovery> {
-        Arc::clone(&self.server.recovery)
+        Arc::clone(&self.member.server.recovery)
     }
 
     fn as_leader(&self) -> Option<(Arc<RaftNode>, Arc<RegistrarConfig>)> {
-        let config = self.config.clone().filter(|_| self.leads())?;
-        Some((Arc::clone(&self.node), config))
+        let config = self.member.config.clone().filter(|_| self.leads())?;
+        Some((Arc::clone(&self.member.node), config))
     }
 
     fn storage_addresses(&self) -> BTreeMap<u64, String> {
         self.storage()
+    }
+}
+
+pub(crate) fn membership_error(error: MembershipError) -> MetadataError {
+    match error {
+        MembershipError::Refused(text) => MetadataError::MembersUnchanged(text),
+        MembershipError::Unavailable(text) => MetadataError::Unavailable(text),
     }
 }

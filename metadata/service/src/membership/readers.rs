@@ -1,7 +1,6 @@
 //! Members that only answer reads, and what a server tells gateways about its reads.
 
-use super::Registrar;
-use super::admin_calls::membership_error;
+use super::{Registrar, membership_error};
 use messages::admin::{AddMemberProgress, ServerRole};
 use messages::calls::ReadOffer;
 use messages::metadata::MetadataError;
@@ -12,7 +11,7 @@ use types::NodeId;
 use types::cluster_settings::Setting;
 
 impl Registrar {
-    pub(super) async fn add_member(
+    pub(crate) async fn add_member(
         &self,
         node: NodeId,
     ) -> Result<AddMemberProgress, MetadataError> {
@@ -27,11 +26,11 @@ impl Registrar {
         added.map_err(membership_error)
     }
 
-    pub(super) async fn add_reader(
+    pub(crate) async fn add_reader(
         &self,
         node: NodeId,
     ) -> Result<AddMemberProgress, MetadataError> {
-        self.server
+        self.server()
             .core
             .require_level(feature_level::READERS)
             .await?;
@@ -45,7 +44,9 @@ impl Registrar {
         }
         if !is_noted {
             // This comes first, so that no leader ever takes it for a learner that waits for its vote.
-            self.propose(ClusterCommand::MakeReader { node }).await?;
+            self.member
+                .propose(ClusterCommand::MakeReader { node })
+                .await?;
         }
         let added = self.node().add_member(node, &address).await;
         added.map_err(membership_error)
@@ -53,8 +54,8 @@ impl Registrar {
 
     /// `None` while servers of earlier builds may be members. Their caches lag behind their rows.
     pub(crate) fn read_offer(&self) -> Option<ReadOffer> {
-        let level = self.applied(feature_level::of_cluster).ok()?;
-        let server = &self.server;
+        let level = self.member.applied(feature_level::of_cluster).ok()?;
+        let server = &self.member.server;
         (level >= feature_level::READERS).then(|| ReadOffer {
             busy: server.core.load.is_busy(),
             audited: server.core.is_audited() && server.audit.has_trail(),

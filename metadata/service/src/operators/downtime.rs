@@ -14,11 +14,11 @@ messages::downtime_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn cluster_time(&self) -> Result<ClusterTime, MetadataError> {
-        self.registrar.server.read(read_time).await
+        self.server().read(read_time).await
     }
 
     async fn command(&self, command: DowntimeCommand) -> Result<Reply, MetadataError> {
-        let server = &self.registrar.server;
+        let server = self.server();
         // A server of an earlier build could no longer read the log.
         if server.read(feature_level::of_namespace).await? < feature_level::DOWNTIME {
             return Err(Refusal::LevelTooLow.into());

@@ -1,18 +1,18 @@
 //! What operators ask about servers, disks, groups and the cluster as a whole.
 
-use super::{Registrar, certificates};
 use crate::fleet::bootstrap::BootstrapError;
+use crate::membership::{Registrar, membership_error};
+use crate::{backups, certificates};
 use messages::accounts::AccessKeyInfo;
 use messages::admin::{
-    AuditReport, DeletionHold, FeatureLevels, MetadataMember, NewToken, ServerInfo, ServerRole,
-    SlotDistribution, UnreadablePage,
+    AuditReport, BackupInfo, BackupProgress, DeletionHold, FeatureLevels, MetadataMember, NewToken,
+    ServerInfo, ServerRole, SlotDistribution, UnreadablePage,
 };
-use messages::certificates::CertificateInfo;
+use messages::certificates::{CertificateInfo, CertificateRole};
 use messages::healing::{HealingStatus, MaintenanceScope};
 use messages::metadata::MetadataError;
 use messages::stopping::{StopAnswer, StopQuestion};
 use metadata_core::rows::read_servers;
-use metadata_raft::MembershipError;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::tables::{DELETION_HOLD, DeletionHoldRow};
@@ -43,17 +43,17 @@ impl Registrar {
     }
 
     async fn learnt_keys(&self, gateway: NodeId) -> Result<Vec<AccessKeyInfo>, MetadataError> {
-        self.server.accounts.keys_disclosed_to(gateway).await
+        self.server().accounts.keys_disclosed_to(gateway).await
     }
 
     async fn let_in(&self, nodes: Vec<NodeId>) -> Result<(), MetadataError> {
-        self.server.fleet.let_in(nodes).await?;
+        self.server().fleet.let_in(nodes).await?;
         let learnt = self.gate.learn(&self.node().applied_rows());
         learnt.map_err(|error| MetadataError::Unavailable(error.to_string()))
     }
 
     async fn set_rack(&self, node: NodeId, rack: Option<String>) -> Result<(), MetadataError> {
-        self.server.fleet.set_rack(node, rack).await
+        self.server().fleet.set_rack(node, rack).await
     }
 
     async fn unreadable(
@@ -61,11 +61,11 @@ impl Registrar {
         without: Option<NodeId>,
         after: Option<(BucketId, ObjectKey)>,
     ) -> Result<UnreadablePage, MetadataError> {
-        self.server.fleet.unreadable(without, after).await
+        self.server().fleet.unreadable(without, after).await
     }
 
     async fn adopt_disk(&self, disk: DiskId, node: NodeId) -> Result<(), MetadataError> {
-        self.server.fleet.adopt_disk(disk, node).await
+        self.server().fleet.adopt_disk(disk, node).await
     }
 
     async fn create_token(
@@ -87,7 +87,7 @@ impl Registrar {
 
     async fn remove_token(&self, number: u64) -> Result<(), MetadataError> {
         let command = ClusterCommand::RemoveToken { token: number };
-        self.propose(command).await.map(drop)
+        self.member.propose(command).await.map(drop)
     }
 
     async fn audit(&self) -> Result<AuditReport, MetadataError> {
@@ -96,32 +96,40 @@ impl Registrar {
     }
 
     async fn begin_backup(&self, name: String) -> Result<NodeId, MetadataError> {
-        super::backups::refuse_scheduled_name(&name)?;
-        self.start_backup(name).map(|_| self.node().id())
+        backups::refuse_scheduled_name(&name)?;
+        self.backups().start_backup(name).map(|_| self.node().id())
+    }
+
+    async fn backed_up(&self, by: NodeId, name: String) -> Result<BackupProgress, MetadataError> {
+        self.backups().backed_up(by, name).await
+    }
+
+    async fn backup(&self, name: String) -> Result<BackupInfo, MetadataError> {
+        self.backups().backup(name).await
     }
 
     async fn drain_disk(&self, disk: DiskId, drain: bool) -> Result<(), MetadataError> {
-        self.server.fleet.drain_disk(disk, drain).await
+        self.server().fleet.drain_disk(disk, drain).await
     }
 
     async fn remove_disk(&self, disk: DiskId) -> Result<(), MetadataError> {
-        self.server.fleet.remove_disk(disk).await
+        self.server().fleet.remove_disk(disk).await
     }
 
     async fn balance(&self, on: bool) -> Result<(), MetadataError> {
-        self.server.fleet.balance(on).await
+        self.server().fleet.balance(on).await
     }
 
     async fn slots(&self) -> Result<SlotDistribution, MetadataError> {
-        self.server.fleet.slots().await
+        self.server().fleet.slots().await
     }
 
     async fn healing_status(&self) -> Result<HealingStatus, MetadataError> {
-        self.server.health.healing_status().await
+        self.server().health.healing_status().await
     }
 
     async fn may_stop(&self, question: StopQuestion) -> Result<StopAnswer, MetadataError> {
-        self.server.health.may_stop(question).await
+        self.server().health.may_stop(question).await
     }
 
     async fn set_maintenance(
@@ -129,19 +137,27 @@ impl Registrar {
         scope: MaintenanceScope,
         seconds: Option<u64>,
     ) -> Result<(), MetadataError> {
-        self.server.fleet.set_maintenance(scope, seconds).await
+        self.server().fleet.set_maintenance(scope, seconds).await
     }
 
     async fn pause_repairs(&self, paused: bool) -> Result<(), MetadataError> {
-        self.server.fleet.pause_repairs(paused).await
+        self.server().fleet.pause_repairs(paused).await
     }
 
     async fn limit_repairs(&self, limit: Option<ByteCount>) -> Result<(), MetadataError> {
-        self.server.fleet.limit_repairs(limit).await
+        self.server().fleet.limit_repairs(limit).await
     }
 
     async fn operators(&self) -> Result<Vec<CertificateInfo>, MetadataError> {
-        self.server.read(certificates::read_operators).await
+        self.server().read(certificates::read_operators).await
+    }
+
+    async fn withdraw_operator(
+        &self,
+        role: CertificateRole,
+        number: u64,
+    ) -> Result<(), MetadataError> {
+        self.certificates.withdraw_operator(role, number).await
     }
 
     async fn remove_member(&self, node: NodeId) -> Result<(), MetadataError> {
@@ -163,8 +179,8 @@ impl Registrar {
                 format!("{node} is a metadata server; remove it there first: metadata remove");
             return Err(MetadataError::MembersUnchanged(text));
         }
-        self.server.fleet.remove_server(node).await?;
-        self.learn();
+        self.server().fleet.remove_server(node).await?;
+        self.certificates.learn();
         tracing::warn!(%node, "the server is no more of the cluster");
         Ok(())
     }
@@ -175,19 +191,19 @@ impl Registrar {
         if self.node().membership().1.contains_key(&node.get()) {
             self.remove_at_once(node).await?;
         }
-        self.server.fleet.revoke_server(node).await?;
-        self.learn();
+        self.server().fleet.revoke_server(node).await?;
+        self.certificates.learn();
         tracing::warn!(%node, "the server's certificate is withdrawn: its disks, if it has any, are out of reach");
         Ok(())
     }
 
     async fn servers(&self) -> Result<Vec<ServerInfo>, MetadataError> {
-        let servers = self.server.read(read_servers).await?.into_iter();
+        let servers = self.server().read(read_servers).await?.into_iter();
         Ok(servers.map(|one| self.with_local_address(one)).collect())
     }
 
     async fn levels(&self) -> Result<FeatureLevels, MetadataError> {
-        let level = self.server.read(feature_level::of_cluster).await?;
+        let level = self.server().read(feature_level::of_cluster).await?;
         let known = self.node().levels().await;
         Ok(FeatureLevels { level, known })
     }
@@ -208,14 +224,14 @@ impl Registrar {
             return Err(MetadataError::MembersUnchanged(text));
         }
         if to > levels.level {
-            self.server.core.raise_level_to(to).await?;
+            self.server().core.raise_level_to(to).await?;
             tracing::warn!(
                 from = levels.level,
                 to,
                 "the cluster's feature level was raised"
             );
             levels.level = to;
-            if let Err(error) = self.server.fleet.complete_groups().await {
+            if let Err(error) = self.server().fleet.complete_groups().await {
                 tracing::warn!(%error, "no groups were laid out for when a server is away: create groups again");
             }
         }
@@ -224,7 +240,7 @@ impl Registrar {
 
     async fn held(&self) -> Result<Option<DeletionHold>, MetadataError> {
         let row = self
-            .server
+            .server()
             .read(|store| DELETION_HOLD.get(store, &()))
             .await?;
         let held = row.map(|DeletionHoldRow { since, entry }| DeletionHold { since, entry });
@@ -233,7 +249,7 @@ impl Registrar {
 
     async fn release(&self) -> Result<(), MetadataError> {
         let release = Command::Namespace(NamespaceCommand::ReleaseDeletions);
-        self.server.core.propose(release).await?;
+        self.server().core.propose(release).await?;
         tracing::warn!("deletions that were held since a restore are released");
         Ok(())
     }
@@ -244,7 +260,7 @@ impl Registrar {
         class: DiskClass,
         moves: bool,
     ) -> Result<Profile, MetadataError> {
-        self.server
+        self.server()
             .recoder
             .set_bucket_class(bucket, class, moves)
             .await
@@ -253,27 +269,20 @@ impl Registrar {
     async fn create_groups(&self, profile: Option<Profile>) -> Result<u64, MetadataError> {
         let profiles = match profile {
             Some(profile) => vec![profile],
-            None => self.server.fleet.fitting_profiles().await?,
+            None => self.server().fleet.fitting_profiles().await?,
         };
         for profile in &profiles {
-            let made = self.server.fleet.create_groups(*profile).await;
+            let made = self.server().fleet.create_groups(*profile).await;
             made.map_err(|error| match error {
                 BootstrapError::Service(error) => error,
                 error => MetadataError::MembersUnchanged(error.to_string()),
             })?;
         }
-        let table = self.server.fleet.group_table(0).await?;
+        let table = self.server().fleet.group_table(0).await?;
         let groups = table.unwrap_or_default().groups;
         let of_profile = groups
             .iter()
             .filter(|group| profiles.contains(&group.profile));
         Ok(of_profile.count() as u64)
-    }
-}
-
-pub(super) fn membership_error(error: MembershipError) -> MetadataError {
-    match error {
-        MembershipError::Refused(text) => MetadataError::MembersUnchanged(text),
-        MembershipError::Unavailable(text) => MetadataError::Unavailable(text),
     }
 }
