@@ -15,7 +15,7 @@ groups:
           severity: critical
         annotations:
           summary: Some objects of {{ $labels.job }} cannot be read
-          description: Too many disks are away. `strongroom disk ls` lists them. Bring them back. Do not replace any.
+          description: Too many disks are offline. `strongroom disk ls` lists them. Bring them back. Do not replace any.
           runbook: docs/operating/disks.md#states
 
       - alert: StrongroomNoSpareDisk
@@ -26,7 +26,7 @@ groups:
         annotations:
           summary: No further disk of {{ $labels.job }} may fail
           description: >-
-            Stop no server. `strongroom status` shows which disks are away, and how long the repair takes.
+            Stop no server. `strongroom status` shows which disks are offline, and how long the repair takes.
           runbook: docs/operating/monitoring.md#status
 
       - alert: StrongroomRedundancyReduced
@@ -87,7 +87,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.server }} of {{ $labels.job }} goes away again and again'
+          summary: '{{ $labels.server }} of {{ $labels.job }} goes offline again and again'
           description: '`strongroom status` shows how often, and whether its disks are healed. Check its log and its links.'
           runbook: docs/operating/monitoring.md#checkup
 
@@ -96,7 +96,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.server }} of {{ $labels.job }} is half broken: {{ $labels.symptom }} {{ $labels.peer }}{{ $labels.disk }}'
+          summary: '{{ $labels.server }} of {{ $labels.job }} has a gray failure: {{ $labels.symptom }} {{ $labels.peer }}{{ $labels.disk }}'
           description: 'It has lasted {{ $value | humanizeDuration }}. `strongroom status` names the likely cause.'
           runbook: docs/operating/monitoring.md#trouble
 
@@ -177,7 +177,7 @@ groups:
           summary: Disk {{ $labels.disk }} takes no writes
           description: >-
             It is usually dying. Run `strongroom disk drain {{ $labels.disk }}`, or replace it while no other disk is
-            away.
+            offline.
           place: *place
           runbook: docs/operating/disks.md#a-disk-is-read-only
 
@@ -292,7 +292,7 @@ groups:
           runbook: docs/operating/cluster.md#how-many-servers-may-be-away
 
       - alert: StrongroomRequestsFail
-        # 501 is the answer to operations that Strongroom does not have. What a ceiling refuses is no fault either.
+        # 501 is the answer to operations that Strongroom does not have. What a rate limit refuses is no fault either.
         # Earlier builds have no metric for that.
         expr: >-
           (sum by (job, instance) (rate(strongroom_gateway_requests_total{status=~"5..",status!="501"}[5m]))

@@ -87,7 +87,7 @@ pub struct ShareChange {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a weight is 1 to {MAX_WEIGHT}, and a ceiling is at least 1 request or {} KiB a second",
+    "a weight is 1 to {MAX_WEIGHT}, and a rate limit is at least 1 request or {} KiB per second",
     MIN_BYTES_CEILING >> 10
 )]
 pub struct ShareOutOfRange;

@@ -84,7 +84,7 @@ pub enum AccessKeySecretError {
     #[error("cipher suite {0} is not known to this build (it knows {SUITE} and {SUITE_ITEM_KEYS})")]
     Suite(u8),
     /// Sealed under another ring key, which must be fetched first.
-    #[error("sealed under ring key {sealed}, and {given} was given")]
+    #[error("sealed under master key {sealed}, and {given} was given")]
     Version {
         /// The version in the row.
         sealed: u32,

@@ -24,7 +24,7 @@ pub enum AccessListError {
     #[error("it is no sealed list that this build knows")]
     Malformed,
     /// It was sealed under a ring key that was not given.
-    #[error("it was sealed under ring key {0}, which was not given")]
+    #[error("it was sealed under master key {0}, which was not given")]
     NoRingKey(u32),
     /// Damaged or forged.
     #[error("it does not open")]

@@ -102,7 +102,7 @@ enum Command {
     Top(cluster_commands::shares::top::Options),
     /// Measure S3, the disks and the links of the cluster, and name what limits S3
     Bench(bench_command::Options),
-    /// Set and list weights and ceilings of tenants, users and roles
+    /// Set and list weights and rate limits of tenants, users and roles
     Share(cluster_commands::shares::share::Options),
     /// List, replace, drain and remove disks
     Disk(cluster_commands::disks::disk::Options),
@@ -112,7 +112,7 @@ enum Command {
     Repair(cluster_commands::disks::repair::Options),
     /// Give stored objects another coding, such as 8+3 in place of 4+2
     Recode(cluster_commands::disks::recode::Options),
-    /// Keep a server, a rack or the cluster from being healed while it is away on purpose
+    /// Keep a server, a rack or the cluster from being healed while it is offline on purpose
     Maintenance(cluster_commands::servers::maintenance::Options),
     /// Compare what the disks hold with what the metadata says they should
     Check(cluster_commands::disks::check::Options),

@@ -31,7 +31,7 @@ def test_every_page_shows_the_cluster(open_page):
         "Events": "action",
         "Servers": "leads",
         "Performance": "Throughput",
-        "Traffic": "Weights and ceilings",
+        "Traffic": "Weights and rate limits",
         "Buckets": "corpus",
         "Access": "steward",
     }

@@ -48,7 +48,7 @@ settings! {
     BACKUP_KEEP: "backup_keep", 8, Range(1, 100_000), Some(Number(7)), Higher, "how many scheduled backups are kept";
     SPINNING_PROFILE: "spinning_profile", 8, Coding, None, Neither, "how data on spinning disks is coded, if not by profile";
     PROFILE: "profile", 8, Coding, None, Neither, "how new buckets are coded";
-    HEAL_AFTER: "heal_after_seconds", 8, RangeOrNever(1, YEAR_SECONDS), Some(Number(900)), Neither, "how long a disk may be away before others rebuild it";
+    HEAL_AFTER: "heal_after_seconds", 8, RangeOrNever(1, YEAR_SECONDS), Some(Number(900)), Neither, "how long a disk may be offline before others rebuild it";
     ADMIT_EMPTY_DISKS: "admit_empty_disks", 8, Switch, Some(Flag(false)), Neither, "storage servers admit an empty disk in one of their folders by themselves";
     METADATA_ON_DISKS: "metadata_on_disks", 9, Switch, Some(Flag(false)), Higher, "keep a copy of the metadata on the data disks, for the recovery key";
 }

@@ -308,7 +308,7 @@ impl StorageNodes {
             tracing::info!(%node, "the storage server answers again");
         }
         if !answers && silent.insert(node) {
-            tracing::warn!(%node, "a storage server does not answer: its disks are away");
+            tracing::warn!(%node, "a storage server does not answer: its disks are offline");
         }
     }
 }

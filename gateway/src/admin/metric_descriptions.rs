@@ -29,15 +29,12 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_data_missing_shards",
-        "Shards that are on disks that are away, or still to be rebuilt",
+        "Shards that are on offline disks, or still to be rebuilt",
     ),
-    (
-        "strongroom_data_away_shards",
-        "Shards on disks that are away",
-    ),
+    ("strongroom_data_away_shards", "Shards on offline disks"),
     (
         "strongroom_data_away_bytes",
-        "Bytes of the shards on disks that are away",
+        "Bytes of the shards on offline disks",
     ),
     (
         "strongroom_health",
@@ -78,11 +75,11 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_flapping",
-        "1 while a server, or a disk of it that has slots, goes away again and again",
+        "1 while a server, or a disk of it that has slots, goes offline again and again",
     ),
     (
         "strongroom_trouble_seconds",
-        "For how long a volume, a process or a link has been half broken",
+        "For how long a volume, a process or a link has had a gray failure",
     ),
     (
         "strongroom_repair_shards_total",
@@ -123,7 +120,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_traffic_refused_total",
-        "Requests of a job of a user that a ceiling has refused, at all gateways",
+        "Requests of a job of a user that a rate limit has refused, at all gateways",
     ),
     (
         "strongroom_traffic_waiting",
@@ -131,7 +128,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_gateway_throttled_requests_total",
-        "Requests that this gateway has refused because of a ceiling",
+        "Requests that this gateway has refused because of a rate limit",
     ),
     ("strongroom_disk_state", "1 for the current state of a disk"),
     (
@@ -324,7 +321,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_metadata_backup_copy_timestamp_seconds",
-        "When this server wrote the newest of its backups that has a whole copy at backup_s3; 0: none has",
+        "When this server wrote the newest of its backups that has a complete copy at backup_s3; 0: none has",
     ),
     (
         "strongroom_metadata_backup_copies_waiting",
@@ -336,7 +333,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "strongroom_metadata_backups_unlisted",
-        "1 while its folder of backups is away or cannot be read",
+        "1 while its folder of backups is offline or cannot be read",
     ),
     (
         "strongroom_metadata_disk_copy_behind_seconds",

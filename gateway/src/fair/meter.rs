@@ -98,7 +98,7 @@ impl Meter {
         };
         let error = s3_error!(
             SlowDown,
-            "You or your tenant have reached a ceiling of {unit} a second. Try again later, or ask an operator to raise it."
+            "You or your tenant have reached a rate limit of {unit} per second. Try again later, or ask an operator to raise it."
         );
         let seconds = debt.as_secs().saturating_add(1).min(MAX_RETRY_AFTER);
         Err(with_header(error, RETRY_AFTER, seconds.into()))

@@ -101,7 +101,7 @@ impl Reporter {
             // Requests meet the same fault, and log it.
             Err(MetadataError::Unavailable(_)) => {}
             Err(error) => {
-                tracing::warn!(%error, "the metadata leader has refused a report, so this gateway learns no weights and ceilings");
+                tracing::warn!(%error, "the metadata leader has refused a report, so this gateway learns no weights and rate limits");
             }
         }
         None

@@ -39,7 +39,7 @@ pub use reseal::Resealer;
 #[non_exhaustive]
 pub enum KeyError {
     /// This server does not have the ring key of that version.
-    #[error("ring key {version} is not held by this server")]
+    #[error("master key {version} is not held by this server")]
     NoRingKey { version: u32 },
     /// It does not open. It is damaged, moved or forged, or its key was destroyed.
     #[error("it does not open")]

@@ -115,7 +115,7 @@ pub async fn send_ring_key(
     };
     if !known.is_empty() && !known.contains(&holder.key) {
         let peer = &holder.identity;
-        tracing::error!(%peer, key = %holder.key, "a server shows another key than the one that is known of it: it gets no ring key");
+        tracing::error!(%peer, key = %holder.key, "a server shows another key than the one that is known of it: it gets no master key");
         return false;
     }
     let transfer = codec::encode(&RingKeyTransfer {

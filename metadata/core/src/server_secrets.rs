@@ -100,7 +100,7 @@ pub enum SecretsError {
         node: NodeId,
     },
     /// Two different ring keys have the same version.
-    #[error("the secrets file `slot` holds another ring key of version {0}")]
+    #[error("the secrets file `slot` holds another master key of version {0}")]
     OtherRing(u32),
     /// The root key does not open the key file.
     #[error("the secrets file `slot` does not open under the root key")]

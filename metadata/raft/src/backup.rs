@@ -88,18 +88,18 @@ pub enum BackupError {
     #[error("{} is not the description of a backup", .0.display())]
     About(PathBuf),
     /// The backup's ring key is missing.
-    #[error("it was sealed under ring key {0}, which these keys do not hold")]
+    #[error("it was sealed under master key {0}, which these keys do not hold")]
     NoRingKey(u32),
     /// Some of the backup's rows need ring keys that a destruction has erased.
     #[error(
-        "some of it is sealed under ring keys before {0}, which a destruction has erased: restore a later backup"
+        "some of it is sealed under master keys before {0}, which a destruction has erased: restore a later backup"
     )]
     ErasedRingKeys(u32),
     /// The log after the snapshot has a gap.
     #[error("entry {0} of the log is missing or damaged")]
     Entry(u64),
     /// Somebody who was shut out meanwhile knows the backup's ring key.
-    #[error("the ring key was replaced meanwhile")]
+    #[error("the master key was replaced meanwhile")]
     RingReplaced,
     /// The backup's snapshot file cannot be read or written.
     #[error("the backup's snapshot")]

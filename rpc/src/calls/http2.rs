@@ -83,7 +83,7 @@ impl Http2Client {
             let error = tokio::select! {
                 biased;
                 ended = &mut connection => ended.err().map(|error| error_with_causes(&error)),
-                () = watched.until_silent(pings, watch) => Some("the server gives no sign of life".to_owned()),
+                () = watched.until_silent(pings, watch) => Some("the server answers no keepalive".to_owned()),
             };
             watched.is_closed.store(true, Ordering::Release);
             if let Some(error) = error {

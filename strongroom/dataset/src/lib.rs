@@ -116,7 +116,7 @@ enum Action {
         #[command(flatten)]
         far: replication::FarSide,
     },
-    /// Make a mirror writable, with the last version that has arrived whole
+    /// Make a mirror writable, with the last version that has arrived completely
     Promote {
         /// The mirror, such as s3://corpus
         source: Location,

@@ -23,7 +23,7 @@ pub fn lines(status: &HealingStatus) -> Vec<String> {
         lines.push("pace     PAUSED: nothing is healed, moved, repaired or recoded until `strongroom repair resume`".to_owned());
     }
     if let Some(limit) = status.pace.limit {
-        lines.push(format!("pace     at most {limit} a second to each disk"));
+        lines.push(format!("pace     at most {limit}/s to each disk"));
     }
     lines.extend(status.maintenance.iter().map(|it| {
         let left = Seconds(it.seconds_left);

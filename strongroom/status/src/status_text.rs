@@ -55,7 +55,7 @@ impl ClusterStatus {
             let disks = plural(needed, "disk that is", "disks that are");
             writeln!(
                 f,
-                "missing  {} on {disks} away",
+                "missing  {} on {disks} offline",
                 content_text(verdict.out_of_reach)
             )?;
         }
@@ -342,7 +342,7 @@ mod tests {
         let text = status.to_string();
         for line in [
             "health   WARNING: Redundancy is reduced\n",
-            "missing  about 500 shards (500.0 MiB) on 2 disks that are away\n",
+            "missing  about 500 shards (500.0 MiB) on 2 disks that are offline\n",
             "server   node1 does not answer; it has 2 disks with about 500 shards (500.0 MiB)\ndisk3 ",
         ] {
             assert!(text.contains(line), "{line}{text}");

@@ -519,7 +519,10 @@ async fn a_kept_checkpoint_finds_a_rewritten_trail() {
             "the cluster agrees with itself"
         );
         let found = verify_by(&cluster, &checkpoint);
-        assert!(found.contains("is not whole: server 1, record "), "{found}");
+        assert!(
+            found.contains("is not intact: server 1, record "),
+            "{found}"
+        );
     });
 }
 

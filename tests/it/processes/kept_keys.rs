@@ -83,10 +83,10 @@ fn outdated_key_files_are_reported_until_new_ones_are_confirmed() {
     rehearse(&cluster, &backups.join("before"), files).unwrap();
     let why = rehearse(&cluster, &backups, files).unwrap_err();
     assert!(
-        why.contains("ring key 2, which these keys do not hold"),
+        why.contains("master key 2, which these keys do not hold"),
         "{why}"
     );
-    assert!(refused(&cluster, &confirm).contains("do not hold ring key 2"));
+    assert!(refused(&cluster, &confirm).contains("do not hold master key 2"));
     outdated(true);
     fs::remove_dir_all(&kept).unwrap();
     escrow(&cluster, "metadata-0");

@@ -191,7 +191,7 @@ fn s3_table(s3: &S3, steps: &[Finding<'_>]) -> String {
     let mut rows = vec![Vec::from(
         [
             "S3",
-            "speed",
+            "throughput",
             "requests/s",
             "p50",
             "p99",

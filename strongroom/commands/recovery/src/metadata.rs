@@ -221,7 +221,7 @@ fn backup(name: &str, cluster: &Cluster) -> Result<()> {
         (Some(warning), _) => write_line(&format!("keys     {warning}")),
         // An earlier build does not know what is kept.
         (None, Some(ring)) => write_line(&format!(
-            "keys     ring key {ring}, which was made when a metadata server was removed: for a restore, copy root.key and \
+            "keys     master key {ring}, which was made when a metadata server was removed: for a restore, copy root.key and \
              slot of a metadata server again"
         )),
         (None, None) => Ok(()),

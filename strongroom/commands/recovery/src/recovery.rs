@@ -161,13 +161,13 @@ fn confirm(kept: &KeptKeys, cluster: &Cluster) -> Result<()> {
                     "{at} is the folder of a server, and would be lost with it: name the copy that you keep elsewhere"
                 );
                 let held = keys.ring(ring).with_context(|| {
-                    format!("the files in {at} do not hold ring key {ring}, which is in use: copy them from a metadata server again")
+                    format!("the files in {at} do not hold master key {ring}, which is in use: copy them from a metadata server again")
                 })?;
                 let confirmed = servers.confirm_key_files(held.prove_kept()).await;
                 confirmed.context("confirming the key files")?;
                 Ok((
                     true,
-                    format!("the files in {at} open new backups until the ring key is replaced"),
+                    format!("the files in {at} open new backups until the master key is replaced"),
                 ))
             }
         }

@@ -285,7 +285,7 @@ export function findings({ status, slots, scrubs, members, level, servers, liste
         title: 'Some objects cannot be read',
         detail: status.disks.every(isServing)
           ? 'All disks serve, so their shards are lost. List the objects:'
-          : 'Bring back the disks that are away. List the objects:',
+          : 'Bring back the offline disks. List the objects:',
         command: 'strongroom unreadable ls',
       })
     }

@@ -87,7 +87,7 @@ pub(super) struct Options {
     /// Read and compare everything, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// The most bytes to send a second, such as 50MiB; what is read from another store counts separately
+    /// The most bytes to send per second, such as 50MiB; what is read from another store counts separately
     #[arg(long, value_name = "RATE", value_parser = quota::bytes)]
     bandwidth: Option<LimitChange>,
     #[command(flatten)]

@@ -165,7 +165,7 @@ pub(crate) fn import(
         );
     }
     write_line(&format!(
-        "transfer {number} from {site} is whole: the version is the read-only bucket {name}\nthe receipt for the sender is {}",
+        "transfer {number} from {site} is complete: the version is the read-only bucket {name}\nthe receipt for the sender is {}",
         path.display()
     ))?;
     arrival

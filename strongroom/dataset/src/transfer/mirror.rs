@@ -217,7 +217,7 @@ pub(crate) fn promote(client: &S3Client, bucket: &str, is_dry: bool, as_json: bo
             "{bucket} {is} writable. It {has} the objects of {}, made {}, and nothing that the sender has written since; keep that version for the way back",
             it.name, it.created
         ),
-        None => format!("{bucket} {is} writable, and empty: no transfer had arrived whole"),
+        None => format!("{bucket} {is} writable, and empty: no transfer had arrived completely"),
     })?;
     gaps.iter()
         .try_for_each(|gap| write_line(&format!("it lacks {gap}")))

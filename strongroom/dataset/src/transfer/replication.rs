@@ -60,7 +60,7 @@ pub(crate) struct Options {
     to: String,
     #[command(flatten)]
     far: FarSide,
-    /// The most bytes to send a second, such as 50MiB
+    /// The most bytes to send per second, such as 50MiB
     #[arg(long, value_name = "RATE", value_parser = quota::bytes)]
     bandwidth: Option<LimitChange>,
     /// The pause after each state, in seconds

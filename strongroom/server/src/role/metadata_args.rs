@@ -42,7 +42,7 @@ pub struct MetadataArgs {
     /// Seconds after which deleted data leaves the disks, while the cluster runs [default: 600]
     #[arg(long, value_name = "SECONDS", env = "STRONGROOM_RECLAIM_AFTER_SECONDS")]
     pub reclaim_after_seconds: Option<u64>,
-    /// Seconds for which a disk may be away before other disks rebuild it, while the cluster runs [default: 900]
+    /// Seconds for which a disk may be offline before other disks rebuild it, while the cluster runs [default: 900]
     #[arg(long, value_name = "SECONDS", env = "STRONGROOM_HEAL_AFTER_SECONDS")]
     pub heal_after_seconds: Option<u64>,
     /// Let storage servers admit an empty disk that is mounted at one of their folders (true or false) [default: false]

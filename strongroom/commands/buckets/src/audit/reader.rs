@@ -241,7 +241,7 @@ impl VerifiedTrails {
         let broken: Vec<String> = broken.collect();
         ensure!(
             broken.is_empty(),
-            "the audit trail is not whole: {}",
+            "the audit trail is not intact: {}",
             broken.join("; ")
         );
         ensure!(self.failures.is_empty(), "{}", self.failures.join("; "));

@@ -111,7 +111,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
         ),
         (
             "erased keys",
-            format!("ring keys below version {}", receipt.ring_keys_below),
+            format!("master keys below version {}", receipt.ring_keys_below),
         ),
         (
             "erased by",

@@ -83,7 +83,7 @@ enum Action {
         #[command(flatten)]
         bucket: BucketChoice,
     },
-    /// Decline the erasures that another site asks for in a bucket
+    /// Decline the record erasures that another site asks for in a bucket
     Decline(BucketChoice),
     /// Replace this cluster's site key, so that no medium that was made for it opens any more
     NewKey,

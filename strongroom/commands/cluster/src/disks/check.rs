@@ -68,7 +68,7 @@ fn ensure_none_has_slots(cluster: &Cluster, away: &[DiskCheckOutcome]) -> Result
         .find(|disk| used.includes(*disk))
     {
         bail!(
-            "the check found problems: {disk} is away, and could not be checked; bring it back, or replace it"
+            "the check found problems: {disk} is offline, and could not be checked; bring it back, or replace it"
         );
     }
     Ok(())

@@ -29,7 +29,7 @@ enum Action {
     Resume,
     /// Limit what healing, moves and repairs write to each disk; recoding may write as much again
     Limit {
-        /// Bytes a second, such as 200MiB; or none
+        /// Bytes per second, such as 200MiB; or none
         #[arg(value_name = "RATE", value_parser = quota::bytes)]
         rate: LimitChange,
     },
@@ -55,7 +55,7 @@ pub fn run(options: Options) -> Result<()> {
     }
     match healing::lines(&status).join("\n") {
         text if text.is_empty() => {
-            write_line("no disk with data is away, and nothing is moved or repaired")
+            write_line("no disk with data is offline, and nothing is moved or repaired")
         }
         text => write_line(&options.cluster.server_names()?.in_text(&text)),
     }

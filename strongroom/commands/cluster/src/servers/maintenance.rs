@@ -24,7 +24,7 @@ pub struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Declare a maintenance, or change its end. Its disks are not healed while they are away. It is refused if
+    /// Declare a maintenance, or change its end. Its disks are not healed while they are offline. It is refused if
     /// the servers may not stop now, as `server may-stop` says
     Start {
         #[command(flatten)]

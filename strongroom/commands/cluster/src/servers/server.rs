@@ -248,7 +248,7 @@ fn revocation_text(disks: &[DiskSlots], objects: &[UnreadableObject], dry_run: b
         (0, false) => lines.push("every object can be read without it".to_owned()),
         (count, true) => lines.push(format!("{count} objects could not be read without it:")),
         (count, false) => lines.push(format!(
-            "{count} objects cannot be read until its disks, or others that are away, are back:"
+            "{count} objects cannot be read until its disks, or others that are offline, are back:"
         )),
     }
     for object in objects.iter().take(MAX_NAMED) {

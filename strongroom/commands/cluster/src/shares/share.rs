@@ -25,9 +25,9 @@ pub struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// List the weights and ceilings that are set. Everybody else has weight 1 and no ceiling
+    /// List the weights and rate limits that are set. Everybody else has weight 1 and no rate limit
     Ls,
-    /// Set a weight or ceilings. What is not named stays
+    /// Set a weight or rate limits. What is not named stays
     Set {
         #[command(flatten)]
         holder: HolderArgs,
@@ -59,13 +59,13 @@ struct ChangeArgs {
     /// Its share when there is not enough for all, relative to the others: 1 to 1000
     #[arg(long, value_name = "N", value_parser = weight)]
     weight: Option<u32>,
-    /// Most bytes a second, read and written together; a size such as 500MB or 2GiB; or none
+    /// Rate limit in bytes per second, read and written together; a size such as 500MB or 2GiB; or none
     #[arg(long, value_name = "N", value_parser = quota::bytes)]
     bytes: Option<LimitChange>,
-    /// Most requests a second, where each item of a batch counts; or none
+    /// Rate limit in requests per second, where each item of a batch counts; or none
     #[arg(long, value_name = "N", value_parser = requests)]
     requests: Option<LimitChange>,
-    /// Weight 1 and no ceiling
+    /// Weight 1 and no rate limit
     #[arg(long, conflicts_with_all = ["weight", "bytes", "requests"])]
     reset: bool,
 }
@@ -115,7 +115,7 @@ fn set(cluster: &Cluster, holder: &ShareHolder, change: ShareChange) -> Result<(
     }
     let [weight, bytes, requests] = rule_text(&rule);
     write_line(&format!(
-        "{holder}: weight {weight}; ceiling of bytes a second: {bytes}; of requests a second: {requests}"
+        "{holder}: weight {weight}; rate limit in bytes/s: {bytes}; in requests/s: {requests}"
     ))
 }
 

@@ -56,7 +56,7 @@ fn wait_while(timeout: Duration, doubt: impl Fn() -> Option<String>) -> Result<(
             None => return Ok(()),
             Some(doubt) if began.elapsed() > timeout => {
                 bail!(
-                    "the cluster is not whole after {} s: {doubt}",
+                    "the cluster is not healthy after {} s: {doubt}",
                     timeout.as_secs()
                 )
             }

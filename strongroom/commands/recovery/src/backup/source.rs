@@ -77,7 +77,7 @@ impl BackupSource {
         }
         let chosen = named.as_ref().or(backups.first()).cloned();
         let chosen =
-            chosen.with_context(|| format!("there is no whole backup in {}", at.display()))?;
+            chosen.with_context(|| format!("there is no complete backup in {}", at.display()))?;
         let all = backups.len();
         backups.retain(|found| found.about.cluster == chosen.about.cluster);
         ensure!(
@@ -201,7 +201,7 @@ impl BackupSource {
                 .map(|id| format!(". Recovery key {id} opens it"));
             let other = other.unwrap_or_default();
             bail!(
-                "{address} is sealed under ring key {ring}, which these keys do not hold: {why}{other}"
+                "{address} is sealed under master key {ring}, which these keys do not hold: {why}{other}"
             );
         }
         Ok(keys)

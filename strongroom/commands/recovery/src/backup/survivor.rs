@@ -67,7 +67,7 @@ impl Survivor {
                 cluster: self.cluster(),
             };
             let keys = self.keys.cluster.clone();
-            let ring = keys.rings.last().context("it has no ring key")?.clone();
+            let ring = keys.rings.last().context("it has no master key")?.clone();
             let mut backup = BackupBuilder::new(folder.path(), sealer, ring).await?;
             backup
                 .add_server(log.path(), self.keys.storage.clone())

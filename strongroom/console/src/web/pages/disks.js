@@ -56,7 +56,7 @@ function legend() {
   const levels = [
     ['good', 'serves'],
     ['warn', 'slow, full or read-only'],
-    ['bad', 'away'],
+    ['bad', 'offline'],
     ['busy', 'being drained'],
   ]
   return h(
@@ -73,7 +73,7 @@ function usage(disk) {
 }
 
 const FILTERS = [
-  { name: 'Away', keeps: isLost },
+  { name: 'Offline', keeps: isLost },
   { name: 'Slow', keeps: (disk) => disk.state_text === 'slow' },
   { name: 'Full', keeps: (disk) => disk.full },
   { name: 'Read-only', keeps: (disk) => disk.state_text === 'read-only' },

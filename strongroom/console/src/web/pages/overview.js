@@ -23,7 +23,7 @@ function safetyBanner(status) {
       h('h1', { tabindex: -1 }, title),
       h('p', {}, text),
       out_of_reach?.shards > 0 &&
-        h('p', {}, h('strong', {}, 'Missing: '), `${lossText(out_of_reach)} on disks that are away.`),
+        h('p', {}, h('strong', {}, 'Missing: '), `${lossText(out_of_reach)} on disks that are offline.`),
       status.refused && h('p', {}, h('strong', {}, 'No uploads: '), status.refused),
       healing(status),
       backlog(status).shards > 0 && repair(status),

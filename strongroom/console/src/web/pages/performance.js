@@ -36,7 +36,7 @@ const CHARTS = [
     format: latency,
   },
   {
-    title: 'Time of uploads',
+    title: 'Upload latency',
     lines: [
       ['write', 'median'],
       ['slowWrite', 'slowest 1 %'],

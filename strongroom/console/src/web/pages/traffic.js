@@ -11,7 +11,7 @@ const figure = (title, field, format) => ({
   show: (row) => (row[field] === null ? 'none' : format(row[field])),
   number: true,
 })
-const condition = (row) => [row.waits && 'waits', row.at_ceiling && 'at a ceiling'].filter(Boolean).join(', ')
+const condition = (row) => [row.waits && 'waits', row.at_ceiling && 'rate limited'].filter(Boolean).join(', ')
 
 const USER = {
   title: 'User',
@@ -21,17 +21,17 @@ const TENANT = { title: 'Tenant', value: (row) => row.tenant_text }
 const BUCKET = { title: 'Bucket', value: (row) => row.bucket ?? '–' }
 const JOB = { title: 'Job', value: (row) => row.job || '–' }
 const FIGURES = [
-  figure('Read a second', 'read_bytes', bytes),
-  figure('Written a second', 'written_bytes', bytes),
-  figure('Requests a second', 'requests', rate),
-  figure('Refused a second', 'refused', rate),
+  figure('Read/s', 'read_bytes', bytes),
+  figure('Written/s', 'written_bytes', bytes),
+  figure('Requests/s', 'requests', rate),
+  figure('Refused/s', 'refused', rate),
   { title: 'State', value: condition, show: (row) => condition(row) && state('warn', condition(row)) },
 ]
 const SHARES = [
   { title: 'Holder', value: (row) => row.holder },
   figure('Weight', 'weight', count),
-  figure('Most bytes a second', 'bytes', bytes),
-  figure('Most requests a second', 'requests', count),
+  figure('Limit in bytes/s', 'bytes', bytes),
+  figure('Limit in requests/s', 'requests', count),
 ]
 
 function busiest(title, what, rows, names) {
@@ -52,8 +52,8 @@ export function traffic() {
       busiest('Buckets', 'buckets', top.buckets, [BUCKET]),
       busiest('Jobs', 'jobs', top.jobs, [JOB, USER, BUCKET]),
       section(
-        'Weights and ceilings',
-        table('shares', { columns: SHARES, rows: top.shares, what: 'weights or ceilings' }),
+        'Weights and rate limits',
+        table('shares', { columns: SHARES, rows: top.shares, what: 'weights or rate limits' }),
         command('strongroom share set --user NAME --weight 3'),
       ),
     ],

@@ -64,7 +64,7 @@ function repairs(status) {
   const isLacking = !lost || lost.shards > 0
   return section(
     'Repairs',
-    isLacking && h('p', {}, h('strong', {}, 'Missing: '), `${lossText(lost)} on disks that are away.`),
+    isLacking && h('p', {}, h('strong', {}, 'Missing: '), `${lossText(lost)} on disks that are offline.`),
     healing(status.value),
     rows.length
       ? [repair(status.value), table('repairs', { columns, rows, what: 'repairs', sort: 1, descending: true })]
@@ -109,7 +109,7 @@ const SCRUB_STATES = {
   resting: ['good', 'resting'],
   steady: ['good', 'steady'],
   hurried: ['busy', 'as fast as it can'],
-  away: ['warn', 'away'],
+  away: ['warn', 'offline'],
 }
 
 function scrubs(answer) {
