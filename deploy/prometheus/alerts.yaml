@@ -118,7 +118,7 @@ groups:
           severity: warning
         annotations:
           summary: The disks of {{ $labels.job }} have only {{ $value | humanizePercentage }} of their space left
-          description: Add disks, then run `strongroom rebalance start`. Or delete objects.
+          description: Add disks, or delete objects. Data moves to new disks automatically, as `strongroom rebalance status` shows.
           runbook: docs/operating/disks.md#add-disks
 
       # Large spinning disks hide full flash in the sum above.
@@ -199,7 +199,7 @@ groups:
           severity: warning
         annotations:
           summary: Disk {{ $labels.disk }} is full
-          description: Add disks, then run `strongroom rebalance start`.
+          description: Add disks. Data moves to them automatically, as `strongroom rebalance status` shows.
           place: *place
           runbook: docs/operating/disks.md#add-disks
 

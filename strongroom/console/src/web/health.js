@@ -119,7 +119,7 @@ function spaceFindings(serving, space) {
   const full = serving.filter((disk) => disk.full)
   const free = serving.reduce((sum, disk) => sum + disk.free, 0)
   const all = serving.reduce((sum, disk) => sum + disk.free + disk.used, 0)
-  const more = { advice: 'Add disks, then spread the data:', command: 'strongroom rebalance start' }
+  const more = { advice: 'Add disks, then watch the data move:', command: 'strongroom rebalance status' }
   if (full.length) {
     const names = full
       .slice(0, 5)
