@@ -194,11 +194,7 @@ impl Command {
 }
 
 fn main() -> ExitCode {
-    let arguments = parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
-    if arguments.command.shows_servers() {
-        want_server_names();
-    }
-    let exit = run(arguments.command).unwrap_or_else(|error| {
+    let exit = start().unwrap_or_else(|error| {
         eprintln!("strongroom: {}", named(&format!("{error:#}")));
         match is_unknown_label(&error) || error.is::<UnknownServer>() {
             true => Exit::WrongArguments,
@@ -207,6 +203,17 @@ fn main() -> ExitCode {
         }
     });
     host::process_end::after_main(exit)
+}
+
+fn start() -> Result<Exit> {
+    if let Some(folder) = help::packaged::wanted() {
+        return help::packaged::write(program(), &folder).map(|()| Exit::Done);
+    }
+    let arguments = parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    if arguments.command.shows_servers() {
+        want_server_names();
+    }
+    run(arguments.command)
 }
 
 /// The definitions of all commands.

@@ -1,4 +1,4 @@
-//! Every command in the manual exists, with these subcommands, flags and values.
+//! Every command in the manual exists, with these subcommands, flags and values. Every page is in the book.
 
 use super::Arguments;
 use clap::Parser;
@@ -165,4 +165,23 @@ fn commands_of_the_manual_exist() {
     });
     let wrong: Vec<String> = wrong.collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// The book has only the pages that its table of contents lists.
+#[test]
+fn the_table_of_contents_lists_each_page() {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("docs");
+    let contents = docs.join("SUMMARY.md");
+    let text = fs::read_to_string(&contents).unwrap();
+    let links = text.lines().filter_map(|line| line.split_once("]("));
+    let listed: Vec<PathBuf> = links
+        .map(|(_, path)| docs.join(path.trim_end_matches(')')))
+        .collect();
+    for page in &listed {
+        assert!(page.exists(), "remove from docs/SUMMARY.md: {page:?}");
+    }
+    let mut missing = Vec::new();
+    documents(&docs, &mut missing);
+    missing.retain(|page| *page != contents && !listed.contains(page));
+    assert!(missing.is_empty(), "add to docs/SUMMARY.md: {missing:?}");
 }

@@ -178,6 +178,9 @@ def main() -> None:
             seconds = time.monotonic() - began
             print(f"{count} commands, {seconds:.0f} s until an object is written and read")
             assert count <= MOST_COMMANDS and seconds < MOST_SECONDS
+            at_desk(folder, "ls book/index.html book/searchindex*.js")
+            for file in ["man/man1/*.1.gz", "bash-completion/*/*", "zsh/*/_*", "fish/*/*.fish"]:
+                at_desk(folder, f"ssh node1 'ls /usr/share/{file}' | grep strongroom")
             print(at_desk(folder, f"{S3} strongroom upgrade cluster.toml; {read}"))
         with booted(folder):
             whole = "timeout 120 sh -c 'until strongroom status; do sleep 1; done' > /dev/null 2>&1"

@@ -7,6 +7,7 @@
 //!   packages/                    .deb and .rpm, as strongroom/Cargo.toml describes them
 //!   deploy/                      of this checkout, with the files of the container image
 //!   README.md, docs/, …          of this checkout
+//!   book/                        the same pages for a browser, with search (xtask/book/)
 //!   strongroom.cdx.json          which crates are in the program (CycloneDX)
 //!   SHA256SUMS                   of all files
 //! target/bundle/NAME.tar.gz      the archive
@@ -15,7 +16,7 @@
 
 use crate::run::run;
 use crate::workspace::Workspace;
-use crate::{chart, debian, release};
+use crate::{chart, conda, debian, release};
 use anyhow::{Context, Result, ensure};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -26,6 +27,8 @@ use walkdir::WalkDir;
 const DEB: (&str, &str) = ("cargo-deb", "3.8.0");
 const RPM: (&str, &str) = ("cargo-generate-rpm", "0.21.1");
 const SBOM: (&str, &str) = ("cargo-cyclonedx", "0.5.10");
+/// From conda-forge.
+const MDBOOK: &str = "mdbook=0.5.2";
 /// What a signature says that it is for.
 const NAMESPACE: &str = "strongroom";
 /// Of this checkout, beside `deploy/`.
@@ -56,6 +59,8 @@ pub(crate) struct Options {
 /// Writes the archive.
 pub(crate) fn write(options: &Options) -> Result<()> {
     let workspace = Workspace::read()?;
+    // First, so that a missing `micromamba` shows before the long build.
+    let mdbook = conda::environment(workspace.target(), "mdbook", &[MDBOOK])?.join("bin/mdbook");
     let program = match &options.program {
         Some(program) => program.clone(),
         None => release::build(&workspace)?,
@@ -81,6 +86,9 @@ pub(crate) fn write(options: &Options) -> Result<()> {
     for document in DOCUMENTS {
         copy(&workspace.root().join(document), &staged)?;
     }
+    run(Command::new("python3")
+        .arg(workspace.root().join("xtask/book/build.py"))
+        .args([mdbook, staged.join("book")]))?;
     write_packages(&workspace, &packed, &staged.join("packages"))?;
     write_sbom(&workspace, &staged.join("strongroom.cdx.json"))?;
     write_sums(&staged)?;
@@ -140,11 +148,16 @@ fn write_packages(workspace: &Workspace, program: &Path, to: &Path) -> Result<()
     // Both tools look for the program in a target folder.
     let target = workspace.target().join("bundle/target");
     let built = target.join("release/strongroom");
-    fs::create_dir_all(target.join("release"))?;
-    if built.exists() {
-        fs::remove_file(&built)?;
+    if target.exists() {
+        fs::remove_dir_all(&target)?;
     }
+    fs::create_dir_all(target.join("release"))?;
     fs::hard_link(program, built).context("linking the program")?;
+    let help = target.join("release/help");
+    run(Command::new(program).arg("--write-help").arg(&help))?;
+    run(Command::new("gzip")
+        .args(["--best", "--no-name", "--recursive"])
+        .arg(help.join("man1")))?;
     let mut deb = tool(workspace, DEB)?;
     // The best compression takes minutes for a tenth of the size.
     deb.args([

@@ -39,6 +39,7 @@ const GUARDS: &[(&str, &[Part])] = &[
     ("tests/clients tests/programs",                       &[Clients]),
     ("tests/chart tests/console tests/sign_in",            &[Services]),
     ("xtask/src/release.rs xtask/src/bundle.rs",           &[Release, Bundle]),
+    ("xtask/book",                                         &[Bundle]),
 ];
 
 /// Uncommitted and untracked files count, and a moved file counts in both places.

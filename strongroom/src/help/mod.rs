@@ -3,6 +3,7 @@
 
 mod groups;
 mod misplaced;
+pub(crate) mod packaged;
 #[cfg(test)]
 mod reference;
 

@@ -1,0 +1,52 @@
+//! Man pages and shell completions. `cargo xtask bundle` gets them with `strongroom --write-help FOLDER`.
+//!
+//! Clap does not know that option, because the completions would offer it even if it were hidden.
+
+use anyhow::{Context, Result};
+use clap::Command;
+use clap_complete::Shell;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The folder, if the command line asks for these files.
+pub(crate) fn wanted() -> Option<PathBuf> {
+    let words: Vec<_> = std::env::args_os().collect();
+    match words.as_slice() {
+        [_, option, folder] if option == "--write-help" => Some(PathBuf::from(folder)),
+        _ => None,
+    }
+}
+
+/// Writes the completions into `folder`, and a page for each command into `man1` in it.
+pub(crate) fn write(mut program: Command, folder: &Path) -> Result<()> {
+    let pages = folder.join("man1");
+    fs::create_dir_all(&pages).with_context(|| format!("creating {}", pages.display()))?;
+    clap_mangen::generate_to(program.clone(), &pages).context("writing the man pages")?;
+    for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
+        clap_complete::generate_to(shell, &mut program, "strongroom", folder)
+            .with_context(|| format!("writing the completions for {shell}"))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The files have the names that the packages expect, know the subcommands, and have no colours of a terminal.
+    #[test]
+    fn man_pages_and_completions_have_the_subcommands() {
+        let folder = tempfile::tempdir().unwrap();
+        write(crate::program(), folder.path()).unwrap();
+        for (name, part) in [
+            ("man1/strongroom.1", r"strongroom\-disk(1)"),
+            ("man1/strongroom-disk-drain.1", "disk drain disk17"),
+            ("strongroom.bash", "drain"),
+            ("_strongroom", "drain"),
+            ("strongroom.fish", "drain"),
+        ] {
+            let text = fs::read_to_string(folder.path().join(name)).unwrap();
+            assert!(text.contains(part) && !text.contains('\x1b'), "{name}");
+        }
+    }
+}
