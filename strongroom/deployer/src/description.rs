@@ -552,11 +552,11 @@ fn warnings(profile: Profile, settings: &SettingValues, machines: &[Machine]) ->
     let metadata = voters(machines).count();
     match metadata {
         1 => warnings.push(
-            "there is one metadata server: while it is away, nothing is served. Three bear the loss of one".to_owned(),
+            "there is one metadata server: while it is offline, nothing is served. Three servers tolerate one failure".to_owned(),
         ),
         3 | 5 => {}
         count => warnings.push(format!(
-            "there are {count} metadata servers; 3 bear the loss of one, 5 of two, and other numbers are no better"
+            "there are {count} metadata servers. Three tolerate one failure, five tolerate two, and other numbers are no better"
         )),
     }
     for class in DiskClass::ALL {

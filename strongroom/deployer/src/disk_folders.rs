@@ -60,7 +60,7 @@ pub(super) fn check(
 fn fault(folder: &str) -> Option<&'static str> {
     let path = Path::new(folder);
     if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
-        Some("must be a whole path, from / on and without ..")
+        Some("must be an absolute path, without ..")
     } else if path.parent().is_none() {
         Some("is the root of the machine; name the folder at which the disk is mounted")
     } else if path.starts_with("/dev") && !path.starts_with("/dev/shm") {

@@ -79,7 +79,7 @@ enum Action {
     Apply {
         /// The file that describes the cluster, in TOML
         file: PathBuf,
-        /// Minutes after which a cluster that is not whole counts as failed
+        /// Minutes after which a cluster that is not healthy counts as failed
         #[arg(long, value_name = "MINUTES", default_value_t = 10)]
         minutes: u64,
         /// Restart and remove servers even if they may not stop, as `server may-stop` says
@@ -191,7 +191,7 @@ pub fn run(options: Options) -> Result<()> {
                 true => write_json(
                     &json!({ "steps": plan.steps.len(), "notes": plan.notes, "shared_devices": plan.shared_devices, "warnings": warnings }),
                 ),
-                false => write_line("the cluster is whole"),
+                false => write_line("the cluster is healthy"),
             }
         }
         Action::Targets { file } => match target.json {

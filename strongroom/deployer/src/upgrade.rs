@@ -1,7 +1,7 @@
 //! `strongroom upgrade`: restarts the servers one after the other, so that they run a new version.
 //!
 //! ```text
-//! whole? --> may it stop? --restart--> the process is a new one? --> whole again? --> the next server
+//! healthy? --> may it stop? --restart--> the process is a new one? --> healthy again? --> the next server
 //!    `--------------- no: stop with the reason; the servers after it still run ------------'
 //! ```
 //!
@@ -42,16 +42,16 @@ pub struct Options {
     /// {host} sudo systemctl restart strongroom-{role}" [default: `restart` of the file, on the server]
     #[arg(long, value_name = "COMMAND", required_unless_present = "file")]
     restart: Option<String>,
-    /// Minutes after which a cluster that is not whole again stops the upgrade
+    /// Minutes after which a cluster that is not healthy again stops the upgrade
     #[arg(long, value_name = "MINUTES", default_value_t = 10)]
     minutes: u64,
     /// Raise the feature level at the end. You cannot roll back afterwards
     #[arg(long)]
     raise: bool,
-    /// Restart the storage servers one at a time, also where a whole rack may be away
+    /// Restart the storage servers one at a time, also where a whole rack may be offline
     #[arg(long)]
     one_by_one: bool,
-    /// Restart servers even if they may not stop, as `server may-stop` says. The cluster must still be whole
+    /// Restart servers even if they may not stop, as `server may-stop` says. The cluster must still be healthy
     #[arg(long)]
     force: bool,
     /// Only show the order of the restarts
@@ -108,7 +108,7 @@ pub fn run(options: Options) -> Result<()> {
         false => cluster.ask(async |servers: &RemoteMetadata| {
             let slots = AdminService::slots(servers).await;
             Ok(slots
-                .context("asking which racks may be away")?
+                .context("asking which racks may be offline")?
                 .dispensable_racks)
         }),
     };
@@ -134,7 +134,7 @@ pub fn run(options: Options) -> Result<()> {
     }
     let timeout = Duration::from_secs(60 * options.minutes);
     if let Some(doubt) = health::doubt(cluster) {
-        bail!("nothing was restarted, because the cluster is not whole: {doubt}");
+        bail!("nothing was restarted, because the cluster is not healthy: {doubt}");
     }
     leave_out_dead_servers(&mut restarts, cluster)?;
     let mut done = 0;
@@ -184,7 +184,7 @@ pub fn run(options: Options) -> Result<()> {
         );
     }
     write_line(&format!(
-        "{} servers were restarted, and the cluster is whole",
+        "{} servers were restarted, and the cluster is healthy",
         restarts.len()
     ))?;
     match next_level(&levels) {
@@ -319,7 +319,7 @@ fn note_ids(restarts: &mut [Restart], servers: &[ServerInfo]) {
     }
 }
 
-/// A storage server that does not answer in a whole cluster is healed, and holds nothing.
+/// A storage server that does not answer in a healthy cluster is healed, and holds nothing.
 fn leave_out_dead_servers(restarts: &mut Vec<Restart>, cluster: &Cluster) -> Result<()> {
     let used = health::DisksWithSlots::ask(cluster)?;
     for away in Verdict::of(&cluster.status()?).servers_away {
@@ -328,7 +328,7 @@ fn leave_out_dead_servers(restarts: &mut Vec<Restart>, cluster: &Cluster) -> Res
         };
         for restart in restarts.extract_if(.., is_dead) {
             eprintln!(
-                "note: {} is away and holds nothing, so it is not restarted",
+                "note: {} is offline and holds nothing, so it is not restarted",
                 restart.name()
             );
         }
@@ -336,7 +336,7 @@ fn leave_out_dead_servers(restarts: &mut Vec<Restart>, cluster: &Cluster) -> Res
     Ok(())
 }
 
-/// The next servers, which restart together: all of a rack that may be away, or else one.
+/// The next servers, which restart together: all of a rack that may be offline, or else one.
 fn next_batch(
     left: &[Restart],
     dispensable_racks: impl FnOnce() -> Result<Vec<String>>,
@@ -440,7 +440,7 @@ mod tests {
         }
     }
 
-    /// Only storage servers restart together, and only those of one rack that may be away.
+    /// Only storage servers restart together, and only those of one rack that may be offline.
     #[test]
     fn a_rack_that_may_be_away_restarts_together() {
         use ServerRole::{Metadata, Storage};

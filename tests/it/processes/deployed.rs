@@ -136,7 +136,7 @@ fn a_file_makes_a_cluster_and_changes_it() {
 
     let upgraded = hall.run(&["upgrade", &file]);
     assert!(
-        upgraded.contains("5 servers were restarted, and the cluster is whole"),
+        upgraded.contains("5 servers were restarted, and the cluster is healthy"),
         "{upgraded}"
     );
     let idle = format!("{file}.idle");

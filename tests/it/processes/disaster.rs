@@ -327,7 +327,7 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
 
     let printed = hall.run(&restore);
     assert!(
-        printed.contains("d: its old server is in") && printed.contains("the cluster is whole"),
+        printed.contains("d: its old server is in") && printed.contains("the cluster is healthy"),
         "{printed}"
     );
     assert!(

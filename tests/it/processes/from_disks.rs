@@ -448,7 +448,7 @@ impl<'h> Site<'h> {
         let minutes = (2 + self.patience.as_secs() / 60).to_string();
         let apply = ["deploy", "apply", &self.file, "--minutes", &minutes];
         let printed = self.hall.run(&apply);
-        assert!(printed.contains("the cluster is whole"), "{printed}");
+        assert!(printed.contains("the cluster is healthy"), "{printed}");
         assert_eq!(self.serving(), before);
         let plan = self.hall.run(&["deploy", "plan", &self.file]);
         assert_eq!(plan, AS_THE_FILE_SAYS);

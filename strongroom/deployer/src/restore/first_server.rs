@@ -49,7 +49,7 @@ impl Transfer {
         let ring = backup
             .keys
             .ring(about.ring)
-            .context("the ring key is missing")?;
+            .context("the master key is missing")?;
         let (provider, settings) = (
             seal::provider::default(),
             restore::settings(kept, backup)?.text()?,

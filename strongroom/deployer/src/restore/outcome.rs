@@ -38,7 +38,7 @@ pub(super) fn await_and_report(
     let is_whole =
         missing.is_empty() && objects.is_empty() && health::wait(target, REPAIR_WAIT).is_ok();
     write_line(match is_whole {
-        true => "the cluster is whole",
+        true => "the cluster is healthy",
         false => "the cluster is restored; `strongroom status` shows what it still lacks",
     })
 }
