@@ -3,6 +3,7 @@
 //! Reading it needs neither the cluster nor the network, and finds every mistake at once.
 
 pub(crate) mod load_balancer;
+pub(crate) mod metadata_setup;
 pub(crate) mod replication;
 
 use super::disk_folders;
@@ -10,6 +11,7 @@ use super::steps::quoted;
 use super::toml_reader::{Lined, Mistake, TomlReader};
 use load_balancer::LoadBalancer;
 use messages::admin::{ServerRole, is_rack_name};
+use metadata_setup::MetadataSetup;
 use replication::Replication;
 use server::certificates::s3_certificate::CertificateFiles;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +37,7 @@ pub(crate) struct ClusterDescription {
     pub(crate) profile: Profile,
     /// Only the settings that the file names.
     pub(super) settings: SettingValues,
+    pub(super) metadata: MetadataSetup,
     pub(crate) machines: Vec<Machine>,
     pub(super) replications: Vec<Replication>,
     pub(super) load_balancer: Option<LoadBalancer>,
@@ -220,6 +223,7 @@ impl ClusterDescription {
             &[
                 "profile",
                 "settings",
+                "metadata",
                 "commands",
                 "servers",
                 "replication",
@@ -231,6 +235,7 @@ impl ClusterDescription {
             Some(SettingValue::Profile(profile)) => Some(profile),
             _ => "4+2".parse().ok(),
         };
+        let setup = metadata_setup::read(&mut reader, root);
         let commands = read_commands(&mut reader, root);
         let mut machines = Vec::new();
         if let Some(servers) = reader.table(root, "servers") {
@@ -271,6 +276,7 @@ impl ClusterDescription {
                 .concat(),
                 profile,
                 settings,
+                metadata: setup,
                 commands,
                 machines,
                 replications,

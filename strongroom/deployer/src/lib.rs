@@ -7,7 +7,7 @@
 //! ```
 //!
 //! `replication/` adds the services that carry buckets to other sites. `haproxy` writes the configuration of a load balancer.
-//! `whereabouts` and `moves` follow servers to new addresses.
+//! `whereabouts` and `moves` follow servers to new addresses. `first_start` sets up root keys and copies of backups.
 //! `take_back` replaces the servers of reinstalled machines. `restore` brings the cluster of a file back after its
 //! metadata servers were lost. `upgrade` is `strongroom upgrade`, which restarts the servers of a file in turn.
 
@@ -22,6 +22,7 @@ mod data_disks;
 mod description;
 mod devices;
 mod disk_folders;
+mod first_start;
 mod haproxy;
 mod layout_check;
 mod moves;
@@ -251,6 +252,7 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
         plan.steps.extend(step);
         plan.notes.extend(notes);
         plan.notes.extend(disks.spinning_note());
+        plan.notes.extend(first_start::notes(wanted, state));
     }
     let known = state.as_ref().map(|_| target.server_names()).transpose()?;
     names::add_steps(

@@ -316,6 +316,11 @@ fn rejoin(wanted: &ClusterDescription, reached: &Reached<'_>, target: &Cluster) 
     super::names::add_steps(&mut plan, wanted, Some(&state), &target.server_names()?);
     perform::perform(&plan.steps, target, AGAIN)?;
     warn(&plan.notes);
+    if !wanted.metadata.root_key.is_empty() {
+        eprintln!(
+            "note: restored metadata servers keep their root key in root.key. `strongroom deploy plan` shows how to move it outside"
+        );
+    }
     Ok(())
 }
 

@@ -2,6 +2,8 @@
 
 use super::planner::Planner;
 use crate::description::{ClusterDescription, CommandTemplates, Machine, ports};
+use crate::first_start;
+use crate::remote::Server;
 use crate::steps::{Action, ClusterOrigin, Input, NUMBER, Step, quoted};
 use messages::admin::ServerRole;
 use std::net::SocketAddr;
@@ -24,6 +26,7 @@ impl Planner<'_> {
             first.name
         );
         self.there(about, (first, role), command, Input::Nothing);
+        self.prepare_metadata(first);
         let start = self.commands.start.clone();
         self.service("starts", &start, (first, role));
         self.plan
@@ -88,6 +91,9 @@ impl Planner<'_> {
             self.adopt(machine, number);
             self.admit(machine);
         }
+        if role == ServerRole::Metadata {
+            self.prepare_metadata(machine);
+        }
         let start = self.commands.start.clone();
         self.service("starts", &start, (machine, role));
         if role == ServerRole::Metadata {
@@ -101,6 +107,17 @@ impl Planner<'_> {
             let about = format!("{}: becomes a {what}, once it has caught up", machine.name);
             self.here(about, &words);
         }
+    }
+
+    fn prepare_metadata(&mut self, machine: &Machine) {
+        let server = Server {
+            commands: self.commands,
+            machine,
+            role: ServerRole::Metadata,
+        };
+        self.plan
+            .steps
+            .extend(first_start::steps(self.metadata, server));
     }
 
     /// Returns whether the machine has disks of revoked servers.
@@ -155,7 +172,10 @@ pub(crate) fn fetch_operator(
 ) -> Step {
     let role = ServerRole::Metadata;
     Step {
-        about: "the first operator's certificate and profile come here".to_owned(),
+        about: format!(
+            "the first operator's files are copied here; {} still has the secret operator.pem",
+            first.name
+        ),
         action: Action::FetchOperator {
             machine: first.name.clone(),
             shell: CommandTemplates::fill(&commands.shell, first, role),

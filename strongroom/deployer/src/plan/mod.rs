@@ -23,6 +23,7 @@ mod proxies;
 pub(super) use joining::{addresses, fetch_operator};
 pub(super) use planner::Plan;
 
+use crate::description::metadata_setup::MetadataSetup;
 use crate::description::{ClusterDescription, ROLES};
 use crate::remote::Server;
 use crate::state::ClusterState;
@@ -36,6 +37,7 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
     let none = ClusterState::default();
     let mut planner = Planner {
         commands: &wanted.commands,
+        metadata: &wanted.metadata,
         adoptable: &state.unwrap_or(&none).adoptable,
         proxy_lines: wanted.proxy_lines(),
         plan: Plan::default(),
@@ -100,6 +102,8 @@ pub(super) fn rejoin(
 ) -> Plan {
     let mut planner = Planner {
         commands: &wanted.commands,
+        // A restore must work without the key service.
+        metadata: &MetadataSetup::default(),
         adoptable: &state.adoptable,
         proxy_lines: wanted.proxy_lines(),
         plan: Plan::default(),

@@ -1,5 +1,6 @@
 //! Collects the steps of a plan.
 
+use crate::description::metadata_setup::MetadataSetup;
 use crate::description::{CommandTemplates, Machine};
 use crate::remote::Server;
 use crate::steps::{Action, Input, Step};
@@ -20,6 +21,7 @@ pub(crate) struct Plan {
 
 pub(super) struct Planner<'a> {
     pub(super) commands: &'a CommandTemplates,
+    pub(super) metadata: &'a MetadataSetup,
     pub(super) adoptable: &'a BTreeMap<String, Vec<DiskId>>,
     /// What the configuration of a gateway must say about proxies. `None`: the file leaves that as it is.
     pub(super) proxy_lines: Option<Vec<String>>,
