@@ -60,12 +60,7 @@ impl Scheme {
             Self::Http => Builder::new().build_http(),
             Self::Https => {
                 let pem = fs::read(authority(cluster)).expect("the cluster wrote ca.pem");
-                let trust = TrustStore::empty().with_pem_certificate(pem);
-                let context = TlsContext::builder().with_trust_store(trust).build();
-                Builder::new()
-                    .tls_provider(Provider::Rustls(CryptoMode::AwsLc))
-                    .tls_context(context.expect("a TLS context"))
-                    .build_https()
+                trusting(pem)
             }
         }
     }
@@ -90,6 +85,16 @@ impl Scheme {
         };
         answer.expect("an answer")
     }
+}
+
+/// A connector for https that trusts only this authority.
+pub(crate) fn trusting(pem: Vec<u8>) -> SharedHttpClient {
+    let trust = TrustStore::empty().with_pem_certificate(pem);
+    let context = TlsContext::builder().with_trust_store(trust).build();
+    Builder::new()
+        .tls_provider(Provider::Rustls(CryptoMode::AwsLc))
+        .tls_context(context.expect("a TLS context"))
+        .build_https()
 }
 
 /// A TLS stream.

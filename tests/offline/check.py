@@ -158,7 +158,8 @@ def at_desk(folder: Path, script: str) -> str:
 
 def main() -> None:
     folder, archive, signers = (Path(argument).absolute() for argument in sys.argv[1:])
-    commands = block("packages.md", "From the bundle to a cluster", "sh")
+    headings = ["Install", "Make the cluster", "Add the first user"]
+    commands = "".join(block("deploy.md", heading, "sh") for heading in headings)
     count = len(commands.replace("\\\n", "").splitlines())
     make_machines(folder)
     home = folder / "hall/desk/home/admin"
@@ -169,7 +170,7 @@ def main() -> None:
     with network():
         with booted(folder):
             began = time.monotonic()
-            printed = at_desk(folder, commands)
+            printed = at_desk(folder, f"{commands}cat alice.key")
             key = re.search(r"key_id *= *(\S+)\n.*secret.*= *(\S+)", printed)
             assert key, printed
             (home / "key").write_text(":".join(key.groups()))

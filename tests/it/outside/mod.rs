@@ -2,7 +2,7 @@
 
 mod hsm;
 mod proxies;
-mod vault;
+pub(crate) mod vault;
 
 use crate::mock::Mock;
 use std::path::PathBuf;

@@ -10,7 +10,7 @@ use strongroom_tests::wait_until;
 const RENEW: &str = "POST /v1/auth/token/renew-self";
 
 /// A Vault whose ciphertext is the plaintext. It fails the first renewal, and never renews the token `batch`.
-fn vault() -> Mock {
+pub(crate) fn vault() -> Mock {
     let has_failed = AtomicBool::new(false);
     Mock::start(move |request| {
         let sent: Value = serde_json::from_slice(&request.body).unwrap_or_default();

@@ -12,6 +12,7 @@ use aws_smithy_http_client::Builder;
 use serde_json::Value;
 use std::fs;
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 use strongroom_tests::wait_until;
@@ -24,7 +25,7 @@ const HOSTS: [(&str, &str); 5] = [
     ("s", "127.1.0.5"),
 ];
 const GATEWAY: &str = "127.1.0.5:9000";
-const OFF_SITE: &str = "127.1.0.9:9000";
+pub(super) const OFF_SITE: &str = "127.1.0.9:9000";
 const COPIES: &str = "s3://far-away/site-1";
 /// What the operator sets on the first metadata server, and on no other.
 const SETTINGS: [&str; 5] = [
@@ -75,7 +76,7 @@ fn describe(hall: &Hall, metadata: &[&str], leaving: &str) -> String {
 }
 
 /// Starts the other site: a cluster in one process.
-fn start_off_site(hall: &Hall) -> Child {
+pub(super) fn start_off_site(hall: &Hall) -> Child {
     let mut dev = Command::new(&hall.program);
     dev.args(["dev", "--s3", OFF_SITE, "--s3-tls", "127.1.0.9:9443"]);
     dev.args(["--admin", "127.1.0.9:9001", "--data"])
@@ -91,7 +92,7 @@ fn start_off_site(hall: &Hall) -> Child {
     dev
 }
 
-fn client(address: &str, (id, secret): &(String, String)) -> Client {
+pub(super) fn client(address: &str, (id, secret): &(String, String)) -> Client {
     support::client_at(
         format!("http://{address}"),
         Builder::new().build_http(),
@@ -100,17 +101,19 @@ fn client(address: &str, (id, secret): &(String, String)) -> Client {
     )
 }
 
-/// Makes the bucket for copies, which keeps everything for a day.
-async fn make_locked_bucket(hall: &Hall) -> Client {
-    let text = fs::read_to_string(hall.folder.join("off-site/credentials")).unwrap();
+/// The id and the secret in a file of credentials.
+pub(super) fn key_in(file: &Path) -> (String, String) {
+    let text = fs::read_to_string(file).unwrap();
     let value = |name: &str| {
         let line = text.lines().find(|line| line.starts_with(name)).unwrap();
         line.split_once('=').unwrap().1.trim().to_owned()
     };
-    let client = client(
-        OFF_SITE,
-        &(value("aws_access_key_id"), value("aws_secret_access_key")),
-    );
+    (value("aws_access_key_id"), value("aws_secret_access_key"))
+}
+
+/// Makes the bucket for copies, which keeps everything for a day.
+async fn make_locked_bucket(hall: &Hall) -> Client {
+    let client = client(OFF_SITE, &key_in(&hall.folder.join("off-site/credentials")));
     let create = client.create_bucket().bucket("far-away");
     create
         .object_lock_enabled_for_bucket(true)
@@ -168,7 +171,7 @@ async fn read_until_moved(s3: &Client, off_site: &Client, key: &str) {
     hide.send().await.unwrap();
 }
 
-fn json(hall: &Hall, arguments: &[&str]) -> Value {
+pub(super) fn json(hall: &Hall, arguments: &[&str]) -> Value {
     serde_json::from_str(&hall.run(&[arguments, &["--json"]].concat())).unwrap()
 }
 
@@ -179,7 +182,7 @@ fn add_key(hall: &Hall, label: &str) -> (String, String) {
 }
 
 /// Waits until the leader's newest backup is for the recovery key and the ring key in use, and has a whole copy.
-fn wait_for_copy(hall: &Hall) {
+pub(super) fn wait_for_copy(hall: &Hall) {
     wait_until("the newest backup is off site", SOON, || {
         let status = json(hall, &["recovery", "status"]);
         let (newest, copies) = (&status["backups"]["newest"], &status["backups"]["copies"]);

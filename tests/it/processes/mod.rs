@@ -26,6 +26,7 @@ mod linear;
 mod lost;
 pub(crate) mod metadata;
 mod moves;
+mod production;
 mod providers;
 mod removal;
 mod restored;
