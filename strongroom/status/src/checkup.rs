@@ -141,7 +141,7 @@ fn gateway(check: &GatewayCheck) -> Option<Finding> {
                 "; start it, or if it is gone for good: strongroom server rm {}",
                 node.number()
             );
-            finding(Level::Warn, "A gateway is away", &advice).fault()
+            finding(Level::Warn, "A gateway is offline", &advice).fault()
         }
         GatewayState::Fails(_) => finding(Level::Warn, "A gateway cannot write", "").fault(),
         GatewayState::Unknown(_) => finding(
@@ -156,7 +156,7 @@ fn trouble(trouble: &Trouble) -> Finding {
     let title = match trouble.symptom.part() {
         "volume" => "A volume hangs or is slow",
         "process" => "A process hardly runs",
-        _ => "A link is half broken",
+        _ => "A link has a gray failure",
     };
     Finding::new(Level::Warn, title, "trouble", trouble.to_string())
 }
@@ -172,7 +172,7 @@ fn replica(check: &ReplicaCheck) -> Option<Finding> {
     };
     let state = check.state.to_string();
     Some(match check.state {
-        ReplicaProgress::Silent => finding("A metadata server is away", &state),
+        ReplicaProgress::Silent => finding("A metadata server is offline", &state),
         _ if check.full => finding(
             "A metadata server is full",
             "has an almost full disk; free some space there",
@@ -242,10 +242,10 @@ fn flapping(all: &[Flapping]) -> Vec<Finding> {
         let names: Vec<String> = parts.iter().map(|it| it.part.to_string()).collect();
         let (title, who) = match are_disks {
             true => (
-                "A disk goes away again and again",
+                "A disk goes offline again and again",
                 format!("{} of {node}", names.join(", ")),
             ),
-            false => ("A server goes away again and again", node.to_string()),
+            false => ("A server goes offline again and again", node.to_string()),
         };
         let (level, next) = match remedy {
             FlappingRemedy::Nothing => (Level::Warn, "check the log and the links of the server"),
@@ -298,14 +298,14 @@ mod tests {
                 },
                 Warn,
                 true,
-                "A link is half broken",
+                "A link has a gray failure",
             ),
             (|_| (), Good, true, "All your data"),
             (
                 |it| it.gateways[0].state = Silent,
                 Warn,
                 false,
-                "A gateway is away",
+                "A gateway is offline",
             ),
             (
                 |it| (it.gateways[0].state, it.gateways[0].in_maintenance) = (Silent, true),
@@ -352,7 +352,7 @@ mod tests {
                 |it| it.replicas[2].state = ReplicaProgress::Silent,
                 Warn,
                 true,
-                "A metadata server is away",
+                "A metadata server is offline",
             ),
             (
                 |it| it.replicas[2].full = true,
@@ -370,13 +370,13 @@ mod tests {
                 |it| flap(it, FlappingRemedy::Nothing),
                 Warn,
                 true,
-                "A disk goes away",
+                "A disk goes offline",
             ),
             (
                 |it| flap(it, FlappingRemedy::Healing),
                 Warn,
                 true,
-                "A disk goes away",
+                "A disk goes offline",
             ),
             (
                 |it| flap(it, FlappingRemedy::Healed),

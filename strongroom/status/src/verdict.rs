@@ -148,7 +148,7 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
         Redundancy::Full
             if has_stopped || status.checkup.is_none() && !health.silent_members.is_empty() =>
         {
-            (Level::Warn, "A metadata server is away", spare)
+            (Level::Warn, "A metadata server is offline", spare)
         }
         Redundancy::Full if health.tolerates.is_none() && !health.only_small_objects => (
             Level::Good,
@@ -232,7 +232,7 @@ mod tests {
             (
                 |status| status.health.as_mut().unwrap().silent_members = vec![NodeId::new(2)],
                 Level::Warn,
-                "A metadata server is away",
+                "A metadata server is offline",
             ),
             (
                 |status| status.health.as_mut().unwrap().tolerates = Some(0),

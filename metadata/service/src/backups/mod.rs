@@ -228,7 +228,7 @@ impl Backups {
                 return Ok(ring_key_in_use(config, &row));
             }
             if Instant::now() > deadline {
-                let text = "a metadata server was removed, and most of the others have not got the new ring key yet";
+                let text = "a metadata server was removed, and most of the others have not got the new master key yet";
                 return Err(text.to_owned());
             }
             tokio::time::sleep(POLL_INTERVAL / 5).await;
@@ -374,5 +374,5 @@ fn ring_key_in_use(config: &RegistrarConfig, row: &RingRow) -> RingKey {
     let rings = config.secrets.rings();
     let used = rings.iter().find(|ring| ring.version() == row.used);
     let used = used.or(rings.first());
-    used.expect("a secrets file holds a ring key").clone()
+    used.expect("a secrets file holds a master key").clone()
 }

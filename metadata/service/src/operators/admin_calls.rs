@@ -232,7 +232,7 @@ impl Registrar {
             );
             levels.level = to;
             if let Err(error) = self.server().fleet.complete_groups().await {
-                tracing::warn!(%error, "no groups were laid out for when a server is away: create groups again");
+                tracing::warn!(%error, "no groups were laid out for when a server is offline: create groups again");
             }
         }
         Ok(levels)

@@ -68,7 +68,7 @@ impl CallingOperator {
         let config = self.registrar.member.require_config()?;
         let ring = self.registrar.backups().backup_ring(config).await;
         if ring.map_err(MetadataError::Unavailable)?.prove_kept() != proof {
-            let text = "these files do not hold the ring key in use: copy them from a metadata server again";
+            let text = "these files do not hold the master key in use: copy them from a metadata server again";
             return Err(MetadataError::MembersUnchanged(text.to_owned()));
         }
         let confirm = RecoveryCommand::ConfirmKeyFiles { ring: proof.ring };

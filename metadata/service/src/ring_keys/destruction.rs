@@ -207,7 +207,7 @@ impl RingKeys {
             .forget_rings_before(ring.oldest);
         tracing::warn!(
             before = ring.oldest,
-            "this server has erased earlier ring keys: the copies of its key files that you keep open only earlier backups"
+            "this server has erased earlier master keys: the copies of its key files that you keep open only earlier backups"
         );
         Ok(())
     }

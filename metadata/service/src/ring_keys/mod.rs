@@ -132,7 +132,7 @@ impl RingKeys {
             self.use_ring_version(config, version);
             tracing::warn!(
                 version,
-                "a new ring key is in use: copies of key files open no later backup; see `strongroom recovery status`"
+                "a new master key is in use: copies of key files open no later backup; see `strongroom recovery status`"
             );
             let text =
                 format!("the rotation of the ring key has ended: version {version} is in use");
@@ -185,7 +185,7 @@ impl RingKeys {
         let config = self.member.require_config()?;
         let held = self.store_ring_key(config, RingKey::new(version, key));
         held.map_err(|error| {
-            tracing::error!(%error, "a ring key cannot be kept");
+            tracing::error!(%error, "a master key cannot be kept");
             MetadataError::Unavailable(error.to_string())
         })
     }
