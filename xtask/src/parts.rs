@@ -321,6 +321,7 @@ mod tests {
         ("bench mount", MEASURES),
         ("bench dlio", MEASURES),
         ("bench takedown", MEASURES),
+        ("bench console", MEASURES),
         ("bench transfer", MEASURES),
         ("bench repair", MEASURES),
         ("bench links", MEASURES),
