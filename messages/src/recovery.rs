@@ -173,9 +173,9 @@ pub struct RecoveryStatus {
     /// How often the recovery key can still be replaced, once half of the limit is used.
     #[serde(default, skip_serializing_if = "is_default")]
     pub replacements_left: Option<usize>,
-    /// How many more data set versions the bucket with the most can get, if that is few.
+    /// The bucket with the most data set versions and how many more it can get, if that is few.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub versions_left: Option<u32>,
+    pub versions_left: Option<(types::BucketId, u32)>,
     /// The copy on the data disks. `None` below the feature level for it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub disk_copy: Option<DiskCopyStatus>,

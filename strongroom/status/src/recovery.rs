@@ -84,10 +84,13 @@ pub fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
             Some("strongroom destroy begin --erase-list FILE"),
         ));
     }
-    if let Some(left) = status.versions_left {
+    if let Some((bucket, left)) = status.versions_left {
         warnings.push(warning(
-            &format!("A bucket can get only {left} more data set versions"),
-            "Ask its owner to remove old versions. To find the bucket:",
+            &format!(
+                "The bucket with id {} can get only {left} more data set versions",
+                bucket.number()
+            ),
+            "Ask its owner to remove old versions. This lists the ids:",
             Some("strongroom bucket ls"),
         ));
     }
@@ -241,12 +244,13 @@ mod tests {
         let status = json!({ "keys": keys, "backups": { "server": 1 }, "deletions_held": false });
         let mut status: RecoveryStatus = from_value(status).unwrap();
         assert_eq!(warnings(&status), []);
-        (status.replacements_left, status.versions_left) = (Some(500), Some(250));
+        (status.replacements_left, status.versions_left) =
+            (Some(500), Some((types::BucketId::new(7), 250)));
         assert_eq!(
             Vec::from_iter(warnings(&status).into_iter().map(|it| it.title)),
             [
                 "The recovery key can be replaced 500 more times",
-                "A bucket can get only 250 more data set versions"
+                "The bucket with id 7 can get only 250 more data set versions"
             ]
         );
     }

@@ -401,7 +401,7 @@ fn what_datasets_must_not_do_is_refused() {
         if let 749 | 750 = number {
             assert_eq!(
                 versions_left(&world.store).unwrap(),
-                (number == 750).then_some(250)
+                (number == 750).then_some((bucket, 250))
             );
         }
     }

@@ -316,19 +316,20 @@ pub(super) fn walk<'r, R: Rows>(
     })
 }
 
-/// How many more versions the bucket with the most can get, once it has used three quarters of the limit.
+/// The bucket with the most versions and how many more it can get, once it has used three quarters of the limit.
 ///
 /// # Errors
 /// When the store is broken.
-pub fn versions_left(rows: &impl Rows) -> Result<Option<u32>, StoreError> {
-    let (mut last, mut count, mut most) = (None, 0, 0);
+pub fn versions_left(rows: &impl Rows) -> Result<Option<(BucketId, u32)>, StoreError> {
+    let (mut last, mut count, mut most) = (None, 0, None);
     for row in NAMED_REVISIONS.entries(rows, &[]) {
         let ((bucket, _), _) = row?;
         if last.replace(bucket) != Some(bucket) {
             count = 0;
         }
         count += 1;
-        most = most.max(count);
+        most = most.max(Some((count, bucket)));
     }
-    Ok(Some(MAX_DATASETS.saturating_sub(most)).filter(|left| *left <= MAX_DATASETS / 4))
+    let left = most.map(|(count, bucket)| (bucket, MAX_DATASETS.saturating_sub(count)));
+    Ok(left.filter(|(_, left)| *left <= MAX_DATASETS / 4))
 }
