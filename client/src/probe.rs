@@ -66,6 +66,7 @@ async fn run(context: Arc<ClientContext>, targets: Option<ProbeTargets>) {
             let report = ProbeReport {
                 running_seconds: started.elapsed().as_secs(),
                 asked: *asked.borrow(),
+                reads_even_shards: true,
                 ended: outcomes.borrow_and_update().clone(),
             };
             let answer = tokio::select! {

@@ -125,6 +125,9 @@ pub struct ProbeReport {
     pub asked: Option<u64>,
     /// The last round that it has finished.
     pub ended: Option<(u64, ProbeOutcome)>,
+    /// False up to version 0.4.0.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub reads_even_shards: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -22,6 +22,7 @@ pub(super) fn report() -> ProbeReport {
     ProbeReport {
         running_seconds: 60,
         asked: Some(8),
+        reads_even_shards: false,
         ended: Some((7, ProbeOutcome::Failed("why".into()))),
     }
 }

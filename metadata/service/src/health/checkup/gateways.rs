@@ -42,6 +42,7 @@ pub(crate) struct GatewayRoll {
 struct HeardGateway {
     at: Instant,
     running_seconds: u64,
+    reads_even_shards: bool,
     /// Its last probe, and when that was first reported.
     ended: Option<(u64, ProbeOutcome, Instant)>,
 }
@@ -59,6 +60,12 @@ impl GatewayRoll {
 
     pub(super) fn heard(&self) -> Vec<NodeId> {
         self.heard.keys().copied().collect()
+    }
+
+    pub(super) fn lacks_even_shards(&self, node: NodeId) -> bool {
+        self.heard
+            .get(&node)
+            .is_some_and(|it| !it.reads_even_shards)
     }
 
     /// Notes a question. Returns the time for which the gateway was away before it.
@@ -92,6 +99,7 @@ impl GatewayRoll {
             HeardGateway {
                 at: now,
                 running_seconds,
+                reads_even_shards: report.reads_even_shards,
                 ended,
             },
         );
@@ -215,8 +223,18 @@ mod tests {
         ProbeReport {
             running_seconds: 1000,
             asked: Some(round),
+            reads_even_shards: true,
             ended: Some((round, outcome)),
         }
+    }
+
+    #[test]
+    fn a_gateway_lacks_even_shards_until_its_upgrade() {
+        let mut roll = GatewayRoll::default();
+        roll.hear(NODE, ProbeReport::default(), Instant::now());
+        assert!(roll.lacks_even_shards(NODE));
+        roll.hear(NODE, report(1, ProbeOutcome::Passed), Instant::now());
+        assert!(!roll.lacks_even_shards(NODE));
     }
 
     /// The state at a moment, once it is final. The gateway has renewed its session so many seconds before.

@@ -27,6 +27,7 @@ use messages::admin::ServerRole;
 use messages::checkup::{Checkup, GatewayCheck, GatewayState, Part, ProbeReport, ReplicaCheck};
 use messages::jobs::ServerJobs;
 use messages::metadata::MetadataError;
+use messages::recoding::RecodeGoal;
 use metadata_state::apply::SESSION_TTL_MS;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
@@ -36,6 +37,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use types::NodeId;
+use types::profile::Cut;
 
 /// How long gateways have for a probe, and replicas to catch up, before the checkup says what it knows.
 const CHECKUP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -151,6 +153,20 @@ impl Health {
             .lock()
             .gateways
             .last_known(&expected, Instant::now()))
+    }
+
+    /// Refuses a recoding whose result a gateway could not read.
+    pub(crate) async fn check_readable(&self, goal: RecodeGoal) -> Result<(), MetadataError> {
+        if goal.wanted_cut() == Some(Cut::Even) {
+            for ExpectedGateway { node, .. } in self.expected_gateways().await? {
+                if self.heard.lock().gateways.lacks_even_shards(node) {
+                    let text =
+                        format!("the gateway {node} cannot read even shards; upgrade it first");
+                    return Err(MetadataError::DisksUnchanged(text));
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn expected_gateways(&self) -> Result<Vec<ExpectedGateway>, MetadataError> {
