@@ -314,11 +314,21 @@ fn put_in_place(home: &ServerFolder) -> Result<()> {
     };
     fs::rename(&next.0, &next.1).with_context(|| format!("renaming {}", next.0.display()))?;
     if old.exists() {
-        // The file system may keep the old bytes elsewhere. Nothing here can prevent that.
-        files::write(&old, &[0; 32], FileAccess::Private)?;
+        overwrite(&old).with_context(|| format!("overwriting {}", old.display()))?;
         fs::remove_file(&old).with_context(|| format!("removing {}", old.display()))?;
     }
     Ok(fs::File::open(home.folder())?.sync_all()?)
+}
+
+/// The file system may keep the old bytes elsewhere. A link is left alone, since it may be a copy that somebody keeps.
+fn overwrite(key: &std::path::Path) -> std::io::Result<()> {
+    let found = fs::symlink_metadata(key)?;
+    if found.is_file() && found.nlink() == 1 && !found.permissions().readonly() {
+        let file = fs::File::options().write(true).open(key)?;
+        file.write_all_at(&[0; 32], 0)?;
+        file.sync_all()?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -334,6 +344,15 @@ mod tests {
         let own = Identity::server(ClusterId::new([7; 16]), Role::Metadata, NodeId::new(1));
         write_server_secrets(&home, &own, secrets.clone()).unwrap();
         (folder, home, secrets)
+    }
+
+    #[test]
+    fn a_root_key_that_has_moved_outside_is_overwritten() {
+        let (_folder, home, _) = server();
+        let old = fs::File::open(home.root_key()).unwrap();
+        fs::write(home.next_outside_root(), "").unwrap();
+        put_in_place(&home).unwrap();
+        assert_eq!(std::io::read_to_string(old).unwrap(), "\0".repeat(32));
     }
 
     /// Opens the keys as a server that starts.
