@@ -43,6 +43,7 @@ use jobs::Jobs;
 use metadata::server_secrets::{AuthorityKey, KeyFiles, ServerSecrets};
 use seal::RootKey;
 use serde::{Deserialize, Serialize};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -321,7 +322,7 @@ fn put_in_place(home: &ServerFolder) -> Result<()> {
 }
 
 /// The file system may keep the old bytes elsewhere. A link is left alone, since it may be a copy that somebody keeps.
-fn overwrite(key: &std::path::Path) -> std::io::Result<()> {
+fn overwrite(key: &Path) -> io::Result<()> {
     let found = fs::symlink_metadata(key)?;
     if found.is_file() && found.nlink() == 1 && !found.permissions().readonly() {
         let file = fs::File::options().write(true).open(key)?;
@@ -352,7 +353,7 @@ mod tests {
         let old = fs::File::open(home.root_key()).unwrap();
         fs::write(home.next_outside_root(), "").unwrap();
         put_in_place(&home).unwrap();
-        assert_eq!(std::io::read_to_string(old).unwrap(), "\0".repeat(32));
+        assert_eq!(io::read_to_string(old).unwrap(), "\0".repeat(32));
     }
 
     /// Opens the keys as a server that starts.
