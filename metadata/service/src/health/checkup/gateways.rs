@@ -62,10 +62,11 @@ impl GatewayRoll {
         self.heard.keys().copied().collect()
     }
 
-    pub(super) fn lacks_even_shards(&self, node: NodeId) -> bool {
+    /// Early releases have a session, and are never heard.
+    pub(super) fn lacks_even_shards(&self, node: NodeId, has_session: bool) -> bool {
         self.heard
             .get(&node)
-            .is_some_and(|it| !it.reads_even_shards)
+            .map_or(has_session, |it| !it.reads_even_shards)
     }
 
     /// Notes a question. Returns the time for which the gateway was away before it.
@@ -231,10 +232,11 @@ mod tests {
     #[test]
     fn a_gateway_lacks_even_shards_until_its_upgrade() {
         let mut roll = GatewayRoll::default();
+        assert!(roll.lacks_even_shards(NODE, true));
         roll.hear(NODE, ProbeReport::default(), Instant::now());
-        assert!(roll.lacks_even_shards(NODE));
+        assert!(roll.lacks_even_shards(NODE, true));
         roll.hear(NODE, report(1, ProbeOutcome::Passed), Instant::now());
-        assert!(!roll.lacks_even_shards(NODE));
+        assert!(!roll.lacks_even_shards(NODE, true));
     }
 
     /// The state at a moment, once it is final. The gateway has renewed its session so many seconds before.

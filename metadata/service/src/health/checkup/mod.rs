@@ -158,10 +158,21 @@ impl Health {
     /// Refuses a recoding whose result a gateway could not read.
     pub(crate) async fn check_readable(&self, goal: RecodeGoal) -> Result<(), MetadataError> {
         if goal.wanted_cut() == Some(Cut::Even) {
-            for ExpectedGateway { node, .. } in self.expected_gateways().await? {
-                if self.heard.lock().gateways.lacks_even_shards(node) {
-                    let text =
-                        format!("the gateway {node} cannot read even shards; upgrade it first");
+            // A new leader has not heard them yet.
+            self.check_gateways(CHECKUP_TIMEOUT).await?;
+            for ExpectedGateway {
+                node, renewed_ago, ..
+            } in self.expected_gateways().await?
+            {
+                if self
+                    .heard
+                    .lock()
+                    .gateways
+                    .lacks_even_shards(node, renewed_ago.is_some())
+                {
+                    let text = format!(
+                        "the gateway {node} has not said that it reads even shards; upgrade it, or try again"
+                    );
                     return Err(MetadataError::DisksUnchanged(text));
                 }
             }
