@@ -111,13 +111,9 @@ pub(in crate::apply) fn replace(txn: &mut Txn<'_>, command: &ReplaceVersion) -> 
 pub(in crate::apply) fn remove_next(txn: &mut Txn<'_>) -> Result<(), ApplyError> {
     if let Some(due) = due_erasure(txn)?.filter(|it| it.is_listed && it.member.is_none())
         && let Some(((_, object, version), _, key, now)) = ready(txn, &due, None)?.first()
-        && matches!(
-            now,
-            Queued::Stored {
-                is_in_bucket: true,
-                ..
-            }
-        )
+        && let Queued::Stored { is_in_bucket: true, head } = now
+        // Many pieces need a command of their own.
+ && head.extents.len() <= 1
         && counterparts(txn, object.bucket, Some(key))?.is_empty()
     {
         remove(txn, *object, *version)?;
