@@ -19,7 +19,7 @@ pub fn is_read(row: &AuditRow) -> bool {
 
 /// Passes the rows to `take` by periods, each in the order of their times. Returns what is not covered.
 ///
-/// A period has about `most` rows or fewer. A request that pauses for long at the end of a period has a row in both.
+/// A period has about `most` rows or fewer. A long request across the end of a period has a row in both.
 pub fn ask_gateway(
     client: &S3Client,
     filter: &AuditFilter,
@@ -51,9 +51,12 @@ fn by_periods(
         rows.extend(page.rows);
         if rows.len() > most {
             rows.sort_by_cached_key(time);
-            let end = WallTime(time(&rows[most / 2]).0 + 1);
-            rows.retain(|it| time(it) < end);
-            period.until = Some(end);
+            let end = Some(WallTime(time(&rows[most / 4]).0 + 1));
+            // A row may include calls after that end, so the period begins again.
+            if end != period.until {
+                (period.until, after, rows) = (end, None, Vec::new());
+                continue;
+            }
         }
         after = page.next;
         if after.is_some() {
