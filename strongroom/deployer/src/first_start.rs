@@ -67,11 +67,20 @@ fn requirements(setup: &MetadataSetup, server: Server<'_>) -> Vec<Requirement> {
         let data = server.data();
         let mut words = vec!["root-key", "--data", &data];
         words.extend(setup.root_key.iter().map(String::as_str));
+        // A comment in the file says which arguments have made it.
+        let (line, file) = (
+            quoted(&format!("# {:?}", setup.root_key)),
+            quoted(&format!("{data}/root.toml")),
+        );
+        let note =
+            server
+                .commands
+                .as_user(&["sh", "-c", &format!("printf '%s\\n' {line} >>{file}")]);
         all.push(Requirement {
             key: "root_key",
             about: format!("gets a root key that is kept outside ({keeper})"),
-            test: format!("test -e {}/root.toml", quoted(&data)),
-            command: server.commands.program(&words),
+            test: format!("grep -qsxF {line} {file}"),
+            command: format!("({} && {note})", server.commands.program(&words)),
         });
     }
     if let Some(place) = &setup.backup_s3 {
