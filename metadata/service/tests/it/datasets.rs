@@ -400,7 +400,7 @@ fn what_datasets_must_not_do_is_refused() {
         assert!(matches!(world.name(number, None), Reply::Dataset(_)));
         if let 749 | 750 = number {
             assert_eq!(
-                versions_left(&*world.rows()).unwrap(),
+                versions_left(&world.machine.store).unwrap(),
                 (number == 750).then_some((bucket, 250))
             );
         }
