@@ -44,7 +44,7 @@ pub(super) fn report(bucket: &BucketName, days: u32) -> Result<Value> {
             (false, _) => *refused += 1,
             (true, Some(read @ 1..)) => (*reads, *bytes) = (*reads + 1, *bytes + read),
             // A copy hands out no bytes, and gives all of them away.
-            (true, _) if row.operation.contains("Copy") => *reads += 1,
+            (true, _) if row.operation.contains("Copy") && row.call != "list" => *reads += 1,
             (true, _) => *lookups += 1,
         }
     };
