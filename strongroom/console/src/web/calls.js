@@ -12,7 +12,7 @@ export async function call(name, given = {}, signal = undefined) {
   try {
     response = await fetch('call', { method: 'POST', headers: { 'content-type': 'application/json' }, body, signal })
   } catch {
-    throw new Error('The console has stopped. Start `strongroom console` again.')
+    throw new Error('The console has stopped. Start it again.')
   }
   if (!response.ok) {
     const error = Object.assign(new Error(await response.text()), { status: response.status })

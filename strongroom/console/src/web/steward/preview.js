@@ -16,6 +16,7 @@ const KINDS = {
   lines: 'jsonl ndjson',
   shard: 'tar',
 }
+const CONTEXT_LINES = 3
 const MAX_BYTES = 32 << 20
 const MAX_TILE_BYTES = 8 << 20
 
@@ -74,7 +75,10 @@ export function preview(file, other) {
   const theirs = other && ask('text', { of: other, form: 'text' }).value?.text
   const known = new Set(theirs?.split('\n'))
   const marked = (line) => [known.has(line) ? line : h('mark', {}, line), '\n']
+  const lines = theirs ? text.split('\n') : []
+  const skipped = Math.max(0, (theirs?.split('\n') ?? []).concat(null).findIndex((it, at) => it !== lines[at]) - CONTEXT_LINES)
   return [
+    skipped > 0 && quiet(`From line ${skipped + 1} on. The lines before are equal.`),
     is_lossy && warning('It is neither UTF-8 nor UTF-16, so some letters cannot be shown'),
     damage && warning(`Damaged: ${damage}`),
     rows
@@ -82,7 +86,7 @@ export function preview(file, other) {
       : h(
           'pre',
           { class: 'text' },
-          h('code', {}, theirs ? text.split('\n').map((it) => h('span', {}, marked(it))) : text),
+          h('code', {}, theirs ? lines.slice(skipped).map((it) => h('span', {}, marked(it))) : text),
         ),
     is_cut && quiet(`This is only the beginning of ${bytes(file.size)}.`),
   ]

@@ -8,7 +8,7 @@ import { command, heading, quiet, section, state, table } from '../ui.js'
 
 const LEVELS = {
   found: 'busy',
-  'shard found': 'busy',
+  'shard found, member not checked': 'busy',
   'erased before': 'good',
   'not found': 'warn',
   'has another or no known sum': 'bad',
@@ -20,7 +20,7 @@ function matches(bucket, { entries, not_checked, has_md5, file, not_saved }) {
   const result = (it) => {
     if (it.bucket !== bucket) return 'in another bucket'
     if (it.missed.length) return it.sum ? 'has another or no known sum' : 'another spelling stays'
-    if (it.found_in.length) return it.member ? 'shard found' : 'found'
+    if (it.found_in.length) return it.member ? 'shard found, member not checked' : 'found'
     return it.is_erased ? 'erased before' : 'not found'
   }
   const named = (it) =>
