@@ -290,7 +290,11 @@ fn read_with_files(file: &Path) -> Result<ClusterDescription> {
 fn refusal(file: &Path, mistakes: &[Mistake]) -> anyhow::Error {
     let lines = mistakes.iter().map(|mistake| format!("\n  {mistake}"));
     let (count, file) = (mistakes.len(), file.display());
-    anyhow::anyhow!("{file} has {count} mistakes:{}", lines.collect::<String>())
+    anyhow::anyhow!(
+        "{file} has {count} mistake{}:{}",
+        if count == 1 { "" } else { "s" },
+        lines.collect::<String>()
+    )
 }
 
 fn warn(warnings: &[String]) {

@@ -28,7 +28,10 @@ pub fn lines(summary: &RecodingSummary) -> Vec<String> {
     }
     if summary.retired.blobs > 0 {
         let bytes = size(summary.retired.bytes.get());
-        lines.push(format!("recode   {bytes} of old shards {}", fate(summary)));
+        lines.push(format!(
+            "recode   the old shards of {bytes} {}",
+            fate(summary)
+        ));
     }
     if summary.failed.blobs > 0 {
         let (blobs, bytes) = (summary.failed.blobs, size(summary.failed.bytes.get()));
@@ -93,14 +96,14 @@ mod tests {
         };
         let expected = [
             "recode   600.0 GiB left; 1.0 GiB/s, 10 min 0 s left",
-            "recode   3.0 GiB of old shards are kept for backups until about 1994-11-06 08:49 UTC: scheduled-1 off site",
+            "recode   the old shards of 3.0 GiB are kept for backups until about 1994-11-06 08:49 UTC: scheduled-1 off site",
         ];
         assert_eq!(lines(&summary), expected);
         summary.waits = Some(RecodingWait::Paused);
         (summary.kept_for[0].server, summary.kept_for[0].expires) = (Some(NodeId::new(2)), None);
         let expected = [
             "recode   600.0 GiB left; it waits: it is paused until `strongroom repair resume`",
-            "recode   3.0 GiB of old shards are kept until you remove backups: scheduled-1 on server2",
+            "recode   the old shards of 3.0 GiB are kept until you remove backups: scheduled-1 on server2",
         ];
         assert_eq!(lines(&summary), expected);
     }

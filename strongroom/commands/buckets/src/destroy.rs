@@ -234,7 +234,7 @@ fn begin_list(
             write_json(&json!({ "waiting": true, "list": list.summary }))
         }
         DestructionRequest::Waiting { .. } => write_line(&format!(
-            "{shown}Both operators approve this digest. If the other one has asked already, the waiting time, the list or its objects were different.\nnothing is destroyed yet. Another operator runs the same command within a day"
+            "{shown}Both operators approve this digest, with the same waiting time. If both get this message, compare those two.\nnothing is destroyed yet. Another operator runs the same command within a day"
         )),
     }
 }
@@ -365,7 +365,9 @@ fn stage_text(one: &Destruction) -> String {
             }
         }
         DestructionStage::Replacing { buckets, rows } => {
-            format!("{buckets} buckets and {rows} other rows are still under old keys")
+            format!(
+                "{buckets} buckets and {rows} other rows are still under old keys, which last about 6 hours"
+            )
         }
         DestructionStage::WaitingForRecoveryKey => {
             "waits for a new recovery key: strongroom recovery new-key, then recovery confirm"

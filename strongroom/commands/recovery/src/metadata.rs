@@ -258,7 +258,7 @@ fn audit(cluster: &Cluster) -> Result<()> {
     if cluster.json {
         write_json(&report)?;
     } else {
-        let heading = ["server", "rows", "last read"].map(str::to_owned);
+        let heading = ["server", "rows", "all rows last read from disk"].map(str::to_owned);
         let mut rows = vec![heading.to_vec()];
         rows.extend(report.servers.iter().map(audit_row));
         write_line(&table(&rows))?;

@@ -66,7 +66,7 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
         let gaps = ask_gateway(&client, &filter, usize::MAX, |all| rows = all)?;
         print(cluster, arguments, rows, &gaps)?;
         eprintln!(
-            "this report has only requests whose label your access key dominates, and no commands of operators. The \
+            "this report has only requests whose label your access key covers, and no commands of operators. The \
              servers have found them by their index"
         );
         return Ok(());
