@@ -21,12 +21,25 @@ pub(crate) fn wanted() -> Option<PathBuf> {
 pub(crate) fn write(mut program: Command, folder: &Path) -> Result<()> {
     let pages = folder.join("man1");
     fs::create_dir_all(&pages).with_context(|| format!("creating {}", pages.display()))?;
-    clap_mangen::generate_to(program.clone(), &pages).context("writing the man pages")?;
+    let mut described = program.clone().disable_help_subcommand(true);
+    described.build();
+    write_pages(&described, &pages).context("writing the man pages")?;
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
         clap_complete::generate_to(shell, &mut program, "strongroom", folder)
             .with_context(|| format!("writing the completions for {shell}"))?;
     }
     Ok(())
+}
+
+fn write_pages(command: &Command, folder: &Path) -> Result<()> {
+    let page = clap_mangen::Man::new(command.clone())
+        .source(concat!("strongroom ", env!("CARGO_PKG_VERSION")));
+    let mut text = Vec::new();
+    page.render(&mut text)?;
+    let text = String::from_utf8(text)?.replace(".SH EXTRA\nExamples:\n", ".SH EXAMPLES\n");
+    fs::write(folder.join(page.get_filename()), text)?;
+    let mut shown = command.get_subcommands().filter(|it| !it.is_hide_set());
+    shown.try_for_each(|it| write_pages(it, folder))
 }
 
 #[cfg(test)]
@@ -40,7 +53,10 @@ mod tests {
         write(crate::program(), folder.path()).unwrap();
         for (name, part) in [
             ("man1/strongroom.1", r"strongroom\-disk(1)"),
-            ("man1/strongroom-disk-drain.1", "disk drain disk17"),
+            (
+                "man1/strongroom-disk-drain.1",
+                "EXAMPLES\n  strongroom disk drain disk17",
+            ),
             ("strongroom.bash", "drain"),
             ("_strongroom", "drain"),
             ("strongroom.fish", "drain"),
