@@ -127,6 +127,9 @@ pub(crate) async fn admit_empty_folders(
     let mut admitted = Vec::new();
     for folder in unused {
         let context = || format!("admitting {}", folder.display());
+        if !folder.exists() {
+            tracing::warn!(folder = %folder.display(), "this folder is created, so no disk of its own is mounted there");
+        }
         let disk = read_or_stamp(folder, owner, &table, upkeep)
             .await
             .with_context(context)?;
