@@ -84,11 +84,12 @@ async fn the_page_makes_a_secure_cluster() {
     // Members that differ from the file are named, and not changed.
     let changed = fs::read_to_string(&file)
         .unwrap()
-        .replace("site-1", "site-2");
+        .replace("site-1", "site-2")
+        .replace("--key=root", "--key=other");
     fs::write(&file, changed).unwrap();
     let plan = json(hall, &plan);
     assert_eq!(plan["steps"], serde_json::json!([]));
-    assert_eq!(plan["notes"].as_array().unwrap().len(), 3, "{plan}");
+    assert_eq!(plan["notes"].as_array().unwrap().len(), 6, "{plan}");
     off_site.kill().unwrap();
     off_site.wait().unwrap();
 }
@@ -107,7 +108,10 @@ fn assert_secrets_are_protected(hall: &Hall) {
                 "{name} has {secret}"
             );
         }
-        let gateway = fs::read_to_string(machine.join("gateway/gateway.toml")).unwrap();
+    }
+    for name in ["node1", "node2"] {
+        let gateway =
+            fs::read_to_string(hall.folder.join(name).join("gateway/gateway.toml")).unwrap();
         assert!(
             !gateway.lines().any(|line| line.starts_with("s3 =")),
             "{name} serves http"
