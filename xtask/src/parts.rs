@@ -227,14 +227,17 @@ fn crates(report: &Report, workspace: &Workspace) -> Result<()> {
 }
 
 fn system_tests(report: &Report, _: &Workspace) -> Result<()> {
-    // It measures how long thousands of clients wait, so it runs alone.
-    const ALONE: &str = "pressure::";
+    // These measure how long clients wait, so each runs alone.
+    const ALONE: [&str; 2] = ["pressure::", "batches::batches_leave_time"];
     let tests = report.step("build", TestPrograms::of_system)?;
-    let apart = LONG.into_iter().chain([ALONE, "processes::upgrade::"]);
+    let apart = LONG
+        .into_iter()
+        .chain(ALONE)
+        .chain(["processes::upgrade::"]);
     let mut arguments = Vec::from_iter(apart.flat_map(|tests| ["--skip", tests]));
     arguments.push("--test-threads=4");
     report.go_on(report.tests("whole system", &mut tests.system(&arguments)));
-    report.tests("many clients", &mut tests.system(&[ALONE]))
+    report.tests("many clients", tests.system(&ALONE).arg("--test-threads=1"))
 }
 
 fn long_system_tests(report: &Report, _: &Workspace) -> Result<()> {
