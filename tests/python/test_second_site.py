@@ -168,7 +168,8 @@ def test_the_way_back_lists_what_was_not_sent_and_keeps_named_keys(halls):
     a.run("strongroom site withdraw hall-b back")
     wait_until(lambda: not a.json("strongroom dataset ls s3://back"))
     diff = re.search("strongroom dataset diff.*", a.run("strongroom dataset demote s3://back"))
-    assert a.run(diff[0]).split() == ["added", "only-here"]
+    change, warning = a.run(diff[0]).splitlines()
+    assert change.split() == ["added", "only-here"] and "deletions may be missing" in warning
     b.both("strongroom site approve hall-a back --replicate")
     replicate(b, a, "back")
     assert a.s3.head_object(Bucket="back", Key="secret")["SSEKMSKeyId"].endswith("narrow")
