@@ -76,7 +76,10 @@ export function preview(file, other) {
   const known = new Set(theirs?.split('\n'))
   const marked = (line) => [known.has(line) ? line : h('mark', {}, line), '\n']
   const lines = theirs ? text.split('\n') : []
-  const skipped = Math.max(0, (theirs?.split('\n') ?? []).concat(null).findIndex((it, at) => it !== lines[at]) - CONTEXT_LINES)
+  const skipped = Math.max(
+    0,
+    (theirs?.split('\n') ?? []).concat(null).findIndex((it, at) => it !== lines[at]) - CONTEXT_LINES,
+  )
   return [
     skipped > 0 && quiet(`From line ${skipped + 1} on. The lines before are equal.`),
     is_lossy && warning('It is neither UTF-8 nor UTF-16, so some letters cannot be shown'),
