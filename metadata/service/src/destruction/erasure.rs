@@ -3,12 +3,13 @@
 use super::Destructions;
 use super::copy_keys::CopyKeys;
 use crate::side_by_side::side_by_side;
+use crate::transfers::outgoing_requests::counterparts;
 use messages::metadata::MetadataError;
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
-use metadata_state::queries::transfers::{counterparts, versions_of_bucket};
+use metadata_state::queries::transfers::versions_of_bucket;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, HashedObject, HeadRow};
 use tokio::time::Instant;

@@ -1,6 +1,7 @@
 //! Checks the records that operators name, and says what became of each target of a destruction.
 
 use super::Destructions;
+use crate::transfers::outgoing_requests::counterparts;
 use messages::copies::CopyHolder;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{FILLER_NAME, MetadataError};
@@ -13,7 +14,6 @@ use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::queue::{Queued, due_erasure, ready};
 use metadata_state::queries::erasure::record_versions::record_versions;
-use metadata_state::queries::transfers::counterparts;
 use metadata_state::reply::TransferRefusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DESTRUCTIONS, ERASURE_OUTCOMES, OutcomeRow, TableKey};

@@ -1,7 +1,7 @@
 //! Writes and reads the letters in which sites ask each other to erase, and answer (`messages::letters`).
 
 use super::incoming_requests::IncomingRequest;
-use super::outgoing_requests::OutgoingRequest;
+use super::outgoing_requests::{OutgoingRequest, counterparts};
 use super::{Transfers, refused};
 use crate::side_by_side::side_by_side;
 use messages::letters::{ErasureMail, MailStretch, SiteLetter};
@@ -9,7 +9,6 @@ use messages::metadata::{MetadataError, SignedLine};
 use messages::sites::{MAX_SITES, Site};
 use metadata_core::random;
 use metadata_state::feature_level;
-use metadata_state::queries::transfers::counterparts;
 use metadata_state::queries::transfers::{exports_of, site_of};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{MIRRORS, RECEIVED, SiteSecret, TableKey};

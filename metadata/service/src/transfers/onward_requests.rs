@@ -6,7 +6,7 @@
 use super::Transfers;
 use super::incoming_requests::IncomingRequest;
 use super::named_records::NamedRecord;
-use super::outgoing_requests::{StoredAnswer, request_id};
+use super::outgoing_requests::{StoredAnswer, counterparts, request_id};
 use messages::copies::{CopiedObject, KeySearch};
 use messages::destruction::DestructionTarget;
 use messages::letters::{ErasureAnswer, ErasureRequest};
@@ -17,7 +17,6 @@ use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, is_alive};
 use metadata_state::queries::erasure::name_copy;
 use metadata_state::queries::erasure::record_versions::record_versions;
-use metadata_state::queries::transfers::counterparts;
 use metadata_state::queries::transfers::exports_of;
 use metadata_state::queries::versions::find_object;
 use metadata_state::store::Store;

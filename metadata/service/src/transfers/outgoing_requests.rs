@@ -10,9 +10,13 @@ use messages::letters::{ErasureAnswer, ErasureRequest};
 use messages::metadata::{MetadataError, RecordIdentity};
 use messages::records::{ELSEWHERE, SiteFinding, TargetFinding};
 use messages::sites::OutstandingErasure;
+use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::DueErasure;
-use metadata_state::queries::transfers::{counterparts, exports_of};
-use metadata_state::tables::{BUCKETS, DESTRUCTIONS, HeadRow, SiteSecret};
+use metadata_state::queries::transfers::{exports_of, live_dataset};
+use metadata_state::store::{Store, StoreError};
+use metadata_state::tables::{
+    BUCKETS, DESTRUCTIONS, HeadRow, MIRRORS, RECEIVED, SITES, SiteSecret,
+};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -312,4 +316,45 @@ impl Transfers {
 pub(super) fn request_id(parts: &impl Serialize) -> ErasureRequestId {
     let digest = Sha256::digest(codec::encode(parts));
     ErasureRequestId::new(*digest.first_chunk().expect("it has 32 bytes"))
+}
+
+/// The sites to which a bucket was sent, or from which it came. With a key: only those that may know it.
+pub(crate) fn counterparts(
+    store: &Store,
+    bucket: BucketId,
+    key: Option<&ObjectKey>,
+) -> Result<BTreeMap<ClusterId, String>, StoreError> {
+    let mut sites = BTreeMap::new();
+    for export in exports_of(store, bucket)? {
+        if sites.contains_key(&export.to) {
+            continue;
+        }
+        // A request would tell a name that nobody has approved for that site.
+        let lacks_key = match (key, live_dataset(store, bucket, export.dataset)?) {
+            (Some(key), Some(dataset)) if !export.record.is_continuous => {
+                find_shown(store, &dataset, key)?.is_none()
+            }
+            _ => false,
+        };
+        if !lacks_key {
+            sites.insert(export.to, export.record.site);
+        }
+    }
+    for row in RECEIVED.entries(store, &[]) {
+        let ((from, _), received) = row?;
+        if received.mirror == bucket {
+            sites.extend(ClusterId::parse(&from).map(|from| (from, received.site)));
+        }
+    }
+    let source = MIRRORS
+        .get(store, &bucket)?
+        .and_then(|mirror| mirror.source);
+    for row in SITES.scan(store, &[]) {
+        let (_, site) = row?;
+        let cluster = site.identity.cluster;
+        if sites.contains_key(&cluster) || source.is_some_and(|(from, _)| from == cluster) {
+            sites.insert(cluster, site.name);
+        }
+    }
+    Ok(sites)
 }

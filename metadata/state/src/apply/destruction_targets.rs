@@ -28,7 +28,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, command: DeleteTarget) -> ApplyResult {
     move_list_on(txn)
 }
 
-/// Takes the steps of a list that need nobody. Each command of an erasure ends with this, so most records take one command.
+/// Takes the steps of a list that need nobody. Each command of an erasure ends with this, which saves one for each record.
 pub(super) fn move_list_on(txn: &mut Txn<'_>) -> ApplyResult {
     if let Some(due) = due_erasure(txn)?.filter(|it| it.is_listed) {
         for _ in 0..LIST_STEPS {
@@ -36,10 +36,6 @@ pub(super) fn move_list_on(txn: &mut Txn<'_>) -> ApplyResult {
                 Err(ApplyError::Refused(_)) => break,
                 taken => taken?,
             }
-        }
-        match namespace::erasure::remove_next(txn) {
-            Err(ApplyError::Refused(_)) => {}
-            removed => removed?,
         }
     }
     Ok(Reply::Done)

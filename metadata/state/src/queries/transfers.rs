@@ -1,7 +1,7 @@
 //! What may leave for a site, what has left, and what a mirror needs.
 
 use crate::feature_level;
-use crate::queries::datasets::{find_shown, storing_bucket};
+use crate::queries::datasets::storing_bucket;
 use crate::reply::{Refusal, TransferRefusal};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
@@ -14,7 +14,6 @@ use messages::metadata::{AUTOMATIC_VERSIONS, Bucket, MirrorStage, Protection};
 use messages::sites::{ExportApproval, Site};
 use std::collections::BTreeMap;
 use types::id::BucketId;
-use types::name::ObjectKey;
 use types::{ClusterId, Label};
 
 /// Numbers after a restore begin at a multiple of this, so the receiver takes none for a repeated one.
@@ -260,46 +259,4 @@ pub fn protection(rows: &impl Rows, id: BucketId) -> Result<Option<Protection>, 
         }
     };
     Ok(BUCKETS.get(rows, &id)?.map(of))
-}
-
-/// The sites to which a bucket was sent, or from which it came. With a key: only those that may know it.
-///
-/// # Errors
-/// When the store is broken.
-pub fn counterparts(
-    rows: &impl Rows,
-    bucket: BucketId,
-    key: Option<&ObjectKey>,
-) -> Result<BTreeMap<ClusterId, String>, StoreError> {
-    let mut sites = BTreeMap::new();
-    for export in exports_of(rows, bucket)? {
-        if sites.contains_key(&export.to) {
-            continue;
-        }
-        // A request would tell a name that nobody has approved for that site.
-        let lacks_key = match (key, live_dataset(rows, bucket, export.dataset)?) {
-            (Some(key), Some(dataset)) if !export.record.is_continuous => {
-                find_shown(rows, &dataset, key)?.is_none()
-            }
-            _ => false,
-        };
-        if !lacks_key {
-            sites.insert(export.to, export.record.site);
-        }
-    }
-    for row in RECEIVED.entries(rows, &[]) {
-        let ((from, _), received) = row?;
-        if received.mirror == bucket {
-            sites.extend(ClusterId::parse(&from).map(|from| (from, received.site)));
-        }
-    }
-    let source = MIRRORS.get(rows, &bucket)?.and_then(|mirror| mirror.source);
-    for row in SITES.scan(rows, &[]) {
-        let (_, site) = row?;
-        let cluster = site.identity.cluster;
-        if sites.contains_key(&cluster) || source.is_some_and(|(from, _)| from == cluster) {
-            sites.insert(cluster, site.name);
-        }
-    }
-    Ok(sites)
 }

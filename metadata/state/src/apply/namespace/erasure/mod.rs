@@ -18,10 +18,7 @@ use super::{object_lock, versioning};
 use crate::apply::{ApplyError, ApplyResult, transfers};
 use crate::command::{EraseStep, ReplaceVersion};
 use crate::feature_level;
-use crate::queries::erasure::queue::{
-    DueErasure, Queued, due_erasure, first_rows, ready, stale_rows,
-};
-use crate::queries::transfers::counterparts;
+use crate::queries::erasure::queue::{DueErasure, due_erasure, first_rows, stale_rows};
 use crate::queries::versions::{self, VersionCursor, find_named, find_object};
 use crate::reply::{Refusal, Reply, TransferRefusal};
 use crate::store::StoreError;
@@ -105,20 +102,6 @@ pub(in crate::apply) fn replace(txn: &mut Txn<'_>, command: &ReplaceVersion) -> 
     };
     queue::end(txn, at, row, end)?;
     Ok(Reply::Done)
-}
-
-/// Removes the next object version of a list from its bucket, unless the leader first has to ask another site.
-pub(in crate::apply) fn remove_next(txn: &mut Txn<'_>) -> Result<(), ApplyError> {
-    if let Some(due) = due_erasure(txn)?.filter(|it| it.is_listed && it.member.is_none())
-        && let Some(((_, object, version), _, key, now)) = ready(txn, &due, None)?.first()
-        && let Queued::Stored { is_in_bucket: true, head } = now
-        // Many pieces need a command of their own.
- && head.extents.len() <= 1
-        && counterparts(txn, object.bucket, Some(key))?.is_empty()
-    {
-        remove(txn, *object, *version)?;
-    }
-    Ok(())
 }
 
 /// The row of a version that the erasure which is due is ready to erase.
