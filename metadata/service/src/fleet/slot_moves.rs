@@ -359,7 +359,9 @@ impl Fleet {
             let stuck = |rules| move_planner::find_stuck_group(&layout, rules);
             if stuck(wanted.rules.for_operators()).is_some() {
                 let remedy = match stuck(MoveRules::EXACT) {
-                    Some(_) => "add a disk, on a server and in a rack that its groups do not use",
+                    Some(_) => {
+                        "add a disk to its server, or to a server and a rack that its groups do not use"
+                    }
                     None => {
                         "add a disk, or let servers take several shards of a chunk with: strongroom metadata raise"
                     }
