@@ -8,7 +8,7 @@ use types::{HostAddress, IdError, NodeId};
 /// Servers and where they listen: `id = "address"` in a file, `ID=ADDRESS,…` elsewhere.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
-    try_from = "BTreeMap<String, toml::Value>",
+    try_from = "BTreeMap<String, HostAddress>",
     into = "BTreeMap<String, HostAddress>"
 )]
 pub struct ServerAddresses(pub BTreeMap<NodeId, HostAddress>);
@@ -20,19 +20,14 @@ impl From<ServerAddresses> for BTreeMap<String, HostAddress> {
     }
 }
 
-impl TryFrom<BTreeMap<String, toml::Value>> for ServerAddresses {
+impl TryFrom<BTreeMap<String, HostAddress>> for ServerAddresses {
     type Error = String;
 
-    fn try_from(raw: BTreeMap<String, toml::Value>) -> Result<Self, String> {
-        let parse = |(key, address): (String, toml::Value)| -> Result<_, String> {
-            // `join` ends a file with this table, so an appended key lands in it.
-            let id: NodeId = key.parse().map_err(|error: IdError| {
-                format!("{error}; if {key} is a setting, move it above this table")
-            })?;
-            Ok((
-                id,
-                HostAddress::deserialize(address).map_err(|error| error.to_string())?,
-            ))
+    fn try_from(raw: BTreeMap<String, HostAddress>) -> Result<Self, String> {
+        let parse = |(id, address): (String, HostAddress)| {
+            let id: Result<NodeId, IdError> = id.parse();
+            id.map(|id| (id, address))
+                .map_err(|error| error.to_string())
         };
         raw.into_iter()
             .map(parse)
@@ -86,8 +81,6 @@ mod tests {
         ] {
             assert!(bad.parse::<ServerAddresses>().is_err(), "{bad}");
         }
-        let appended = toml::from_str::<File>("[storage]\naudit = true\n").err();
-        assert!(appended.unwrap().to_string().contains("move it above"));
         assert!(toml::from_str::<File>("[storage]\nfour = \"10.0.0.4:9100\"\n").is_err());
     }
 }
