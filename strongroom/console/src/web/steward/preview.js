@@ -73,13 +73,12 @@ export function preview(file, other) {
   if (!isRead(answer, file)) return problem(answer, 'No preview')
   const { rows, text, damage, is_cut, is_lossy } = answer.value
   const theirs = other && ask('text', { of: other, form: 'text' }).value?.text
-  const known = new Set(theirs?.split('\n'))
+  const theirLines = theirs?.split('\n') ?? []
+  const known = new Set(theirLines)
   const marked = (line) => [known.has(line) ? line : h('mark', {}, line), '\n']
   const lines = theirs ? text.split('\n') : []
-  const skipped = Math.max(
-    0,
-    (theirs?.split('\n') ?? []).concat(null).findIndex((it, at) => it !== lines[at]) - CONTEXT_LINES,
-  )
+  const firstChange = [...theirLines, null].findIndex((it, at) => it !== lines[at])
+  const skipped = Math.max(0, firstChange - CONTEXT_LINES)
   return [
     skipped > 0 && quiet(`From line ${skipped + 1} on. The lines before are equal.`),
     is_lossy && warning('It is neither UTF-8 nor UTF-16, so some letters cannot be shown'),
