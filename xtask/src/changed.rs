@@ -30,7 +30,7 @@ const GUARDS: &[(&str, &[Part])] = &[
     ("strongroom/mount tests/mount",                       &[Mount]),
     ("strongroom/deployer",                                &[Services, Upgrade]),
     ("python examples docs/training",                      &[Python]),
-    ("docs/operating/deploy.md xtask/book",                &[System, Bundle]),
+    ("docs/operating/deploy.md",                           &[System, Bundle]),
     ("deploy",                                             &[System, Services, Bundle]),
     ("tests/it tests/src tests/register tests/wire",       &[System, Faults]),
     ("tests/it/processes/upgrade xtask/src/upgrade.rs",    &[Upgrade]),
