@@ -122,8 +122,8 @@ pub enum MetadataError {
     /// No server has this id, or it was removed from the cluster.
     #[error("no such server")]
     NoSuchServer,
-    /// A change of the metadata servers was refused, because it would not be safe now.
-    #[error("the metadata servers are left as they are: {0}")]
+    /// An operator's request was refused, because it is not safe or not possible now.
+    #[error("refused: {0}")]
     MembersUnchanged(String),
     /// A change of the disks was refused, because it would not be safe now.
     #[error("the disks are left as they are: {0}")]
