@@ -7,16 +7,28 @@ use types::{HostAddress, IdError, NodeId};
 
 /// Servers and where they listen: `id = "address"` in a file, `ID=ADDRESS,…` elsewhere.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(
-    try_from = "BTreeMap<String, HostAddress>",
-    into = "BTreeMap<String, HostAddress>"
-)]
+#[serde(try_from = "toml::Table", into = "BTreeMap<String, HostAddress>")]
 pub struct ServerAddresses(pub BTreeMap<NodeId, HostAddress>);
 
 impl From<ServerAddresses> for BTreeMap<String, HostAddress> {
     fn from(servers: ServerAddresses) -> Self {
         let text = |(id, address): (NodeId, HostAddress)| (id.get().to_string(), address);
         servers.0.into_iter().map(text).collect()
+    }
+}
+
+impl TryFrom<toml::Table> for ServerAddresses {
+    type Error = String;
+
+    fn try_from(table: toml::Table) -> Result<Self, String> {
+        // `join` ends a file with this table, so an appended key lands in it.
+        for key in table.keys() {
+            key.parse::<NodeId>().map_err(|error| {
+                format!("{error}; if {key} is a setting, move it above this table")
+            })?;
+        }
+        let raw = BTreeMap::<String, HostAddress>::deserialize(table);
+        Self::try_from(raw.map_err(|error| error.to_string())?)
     }
 }
 
@@ -81,6 +93,8 @@ mod tests {
         ] {
             assert!(bad.parse::<ServerAddresses>().is_err(), "{bad}");
         }
+        let appended = toml::from_str::<File>("[storage]\naudit = true\n").err();
+        assert!(appended.unwrap().to_string().contains("move it above"));
         assert!(toml::from_str::<File>("[storage]\nfour = \"10.0.0.4:9100\"\n").is_err());
     }
 }
