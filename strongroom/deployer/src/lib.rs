@@ -55,6 +55,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use toml_reader::Mistake;
+use types::wording::plural;
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -289,10 +290,10 @@ fn read_with_files(file: &Path) -> Result<ClusterDescription> {
 
 fn refusal(file: &Path, mistakes: &[Mistake]) -> anyhow::Error {
     let lines = mistakes.iter().map(|mistake| format!("\n  {mistake}"));
-    let (count, file) = (mistakes.len(), file.display());
     anyhow::anyhow!(
-        "{file} has {count} mistake{}:{}",
-        if count == 1 { "" } else { "s" },
+        "{} has {}:{}",
+        file.display(),
+        plural(mistakes.len() as u64, "mistake", "mistakes"),
         lines.collect::<String>()
     )
 }
