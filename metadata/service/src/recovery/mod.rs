@@ -19,6 +19,8 @@ use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION, RECOVERY};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
+use types::BucketId;
 
 /// Knows this server's backups, and how far the copy on the data disks is.
 pub struct Recovery {
@@ -26,6 +28,26 @@ pub struct Recovery {
     /// The state of this server's backups. `None` if it has no folder for them.
     backups: Mutex<Option<ServerBackups>>,
     disk_copy: Arc<CopyProgress>,
+    versions: Arc<Mutex<VersionCount>>,
+}
+
+/// The last result of [`versions_left`], which reads a row for each data set version.
+#[derive(Default)]
+struct VersionCount {
+    left: Option<(BucketId, u32)>,
+    kept_until: Option<Instant>,
+}
+
+impl VersionCount {
+    /// However often gateways ask, counting takes a hundredth of a core.
+    fn recent(&mut self, store: &Store) -> Result<Option<(BucketId, u32)>, StoreError> {
+        let now = Instant::now();
+        if self.kept_until.is_none_or(|until| until <= now) {
+            self.left = versions_left(store)?;
+            self.kept_until = Some(now + now.elapsed() * 100);
+        }
+        Ok(self.left)
+    }
 }
 
 impl Recovery {
@@ -34,6 +56,7 @@ impl Recovery {
             core: Arc::clone(core),
             backups: Mutex::default(),
             disk_copy: Arc::default(),
+            versions: Arc::default(),
         })
     }
 
@@ -51,6 +74,7 @@ impl Recovery {
         let Some(backups) = self.own_backups().clone() else {
             return Ok(None);
         };
+        let versions = Arc::clone(&self.versions);
         let (copy, settings) = (Arc::clone(&self.disk_copy), Arc::clone(&self.core.settings));
         let read = move |store: &Store| {
             let has_level = feature_level::of_cluster(store)? >= feature_level::DISK_COPY;
@@ -59,7 +83,7 @@ impl Recovery {
             Ok(Some(RecoveryStatus {
                 replacements_left: (retired >= MAX_RETIRED / 2)
                     .then(|| MAX_RETIRED.saturating_sub(retired)),
-                versions_left: versions_left(store)?,
+                versions_left: versions.lock().recent(store)?,
                 disk_copy: disk_copy.transpose()?,
                 keys: kept_keys(store)?,
                 backups,
