@@ -32,6 +32,8 @@ pub use targets::begin_command;
 
 const NO_RESTORE: &str = "afterwards no restore brings back anything that was deleted before the destruction \
     began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys";
+const MENTIONS_STAY: &str =
+    "what other objects say about a record stays, such as its line in an imported SHA256SUMS";
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -170,6 +172,7 @@ fn show_plan(cluster: &Cluster, after_ms: u64, selection: &Selection) -> Result<
                 "strongroom: {equal} has the same bytes in its version {version}. Unless you name it too, it stays, and the receipt calls it outstanding"
             );
         }
+        eprintln!("strongroom: {MENTIONS_STAY}");
     }
     eprintln!("strongroom: {NO_RESTORE}");
     match cluster.json {
@@ -219,7 +222,7 @@ fn begin_list(
     let mut list = cluster.ask(async |servers: &RemoteMetadata| selection.list(servers).await)?;
     let Some(reason) = reason else {
         cluster.ask(async |servers: &RemoteMetadata| list.rehearse(servers, after_ms).await)?;
-        eprintln!("strongroom: {NO_RESTORE}");
+        eprintln!("strongroom: {MENTIONS_STAY}\nstrongroom: {NO_RESTORE}");
         match cluster.json {
             true => write_json(&list.to_json())?,
             false => write_line(&list.to_text())?,
