@@ -391,7 +391,7 @@ fn trouble_text(member: &MetadataMember) -> String {
 fn add(node: NodeId, as_reader: bool, cluster: &Cluster) -> Result<()> {
     let what = cluster.ask(async |servers: &RemoteMetadata| {
         let mut least = u64::MAX;
-        let mut last_progress = Instant::now();
+        let (mut last_progress, mut has_answered) = (Instant::now(), false);
         loop {
             let added = match as_reader {
                 true => servers.add_reader(node).await,
@@ -408,14 +408,16 @@ fn add(node: NodeId, as_reader: bool, cluster: &Cluster) -> Result<()> {
                     tracing::info!(%node, behind, "catching up");
                 }
                 AddMemberProgress::Learning { behind } => {
+                    let members = servers.members().await?;
+                    has_answered |= members.iter().any(|it| it.node == node && answers(it));
                     if last_progress.elapsed() > NO_PROGRESS_TIMEOUT {
                         ensure!(
-                            answers(servers, node).await?,
+                            has_answered,
                             "{node} is a learner, {behind} entries behind, and does not catch up. Check that it runs, \
                              then run the command again"
                         );
                         eprintln!("{node} answers, and is still {behind} entries behind. A large snapshot takes hours");
-                        last_progress = Instant::now();
+                        (last_progress, has_answered) = (Instant::now(), false);
                     }
                 }
                 _ => bail!("{node} is in a state that this version does not know"),
@@ -427,17 +429,34 @@ fn add(node: NodeId, as_reader: bool, cluster: &Cluster) -> Result<()> {
 }
 
 /// Whether a learner answers the leader, and has no known trouble.
-async fn answers(servers: &RemoteMetadata, node: NodeId) -> Result<bool> {
+fn answers(learner: &MetadataMember) -> bool {
     let is_recent = |ms| Duration::from_millis(ms) < NO_PROGRESS_TIMEOUT;
-    let members = servers.members().await?;
-    Ok(members.iter().any(|it| {
-        it.node == node && it.silent_ms.is_some_and(is_recent) && trouble_text(it).is_empty()
-    }))
+    // While it loads a snapshot, its Raft answers no heartbeat. It still reports its row cache.
+    let is_heard = learner.row_cache.is_some() || learner.silent_ms.is_some_and(is_recent);
+    is_heard && trouble_text(learner).is_empty()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_learner_that_loads_a_snapshot_is_awaited() {
+        let rows = json!({ "engine": "sled", "bytes": 1, "verified": true });
+        for (silent_ms, rows, full, is_awaited) in [
+            (20, None, false, true),
+            (3_600_000, Some(&rows), false, true),
+            (3_600_000, None, false, false),
+            (20, Some(&rows), true, false),
+        ] {
+            let learner = json!({
+                "node": 2, "address": "b:9011", "voter": false, "leader": false, "behind": 9,
+                "silent_ms": silent_ms, "row_cache": rows, "full": full,
+            });
+            let learner = serde_json::from_value(learner).unwrap();
+            assert_eq!(answers(&learner), is_awaited, "{learner:?}");
+        }
+    }
 
     /// A full disk and a wrong clock are shown, a small difference between clocks is not.
     #[test]
