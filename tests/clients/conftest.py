@@ -161,6 +161,10 @@ def record_operation():
     return record
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "verbs(*names): the operations that a client needs for this test")
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item, call):
     report = yield
