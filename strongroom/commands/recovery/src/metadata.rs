@@ -439,6 +439,7 @@ fn answers(learner: &MetadataMember) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn a_learner_that_loads_a_snapshot_is_awaited() {
