@@ -25,6 +25,8 @@ pub(super) struct ClusterState {
     pub(super) members: BTreeSet<NodeId>,
     /// Those of `members` that only answer reads.
     pub(super) readers: BTreeSet<NodeId>,
+    /// Those of `members` that wait for their vote. Only `metadata add` gives it.
+    pub(super) learners: BTreeSet<NodeId>,
     pub(super) disks: Vec<KnownDisk>,
     /// The shards on each removed disk that its server still has open, by server and folder.
     pub(super) removed: BTreeMap<(NodeId, String), u64>,
@@ -157,10 +159,12 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
     let classes = status.iter().flat_map(|status| &status.classes);
     let spinning = classes.filter(|of| of.class == DiskClass::Spinning);
     let readers = members.iter().filter(|member| member.reader);
+    let learners = members.iter().filter(|it| !it.reader && !it.voter);
     let mut state = ClusterState {
         spinning: spinning.flat_map(|of| &of.disks).copied().collect(),
         members: members.iter().map(|member| member.node).collect(),
         readers: readers.map(|member| member.node).collect(),
+        learners: learners.map(|member| member.node).collect(),
         admin: target.connection_file()?.admin,
         settings: Some(settings),
         space: space.collect(),

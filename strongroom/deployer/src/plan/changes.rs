@@ -28,6 +28,8 @@ impl Planner<'_> {
             ServerRole::Metadata => {
                 if !state.members.contains(&known.node) {
                     self.start(machine, known.role, &known.node.number());
+                } else if state.learners.contains(&known.node) {
+                    self.add_member(machine, &known.node.number());
                 } else if machine.metadata_reader != state.readers.contains(&known.node) {
                     let is = if machine.metadata_reader {
                         "is no reader"

@@ -97,16 +97,20 @@ impl Planner<'_> {
         let start = self.commands.start.clone();
         self.service("starts", &start, (machine, role));
         if role == ServerRole::Metadata {
-            let mut words = vec!["metadata", "add", number];
-            words.extend(machine.metadata_reader.then_some("--reader"));
-            let what = if machine.metadata_reader {
-                "reader"
-            } else {
-                "member"
-            };
-            let about = format!("{}: becomes a {what}, once it has caught up", machine.name);
-            self.here(about, &words);
+            self.add_member(machine, number);
         }
+    }
+
+    pub(super) fn add_member(&mut self, machine: &Machine, number: &str) {
+        let mut words = vec!["metadata", "add", number];
+        words.extend(machine.metadata_reader.then_some("--reader"));
+        let what = if machine.metadata_reader {
+            "reader"
+        } else {
+            "member"
+        };
+        let about = format!("{}: becomes a {what}, once it has caught up", machine.name);
+        self.here(about, &words);
     }
 
     fn prepare_metadata(&mut self, machine: &Machine) {

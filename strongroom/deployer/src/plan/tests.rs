@@ -213,6 +213,15 @@ fn readers_come_and_go() {
     assert_eq!(steps[..3], ["MayStop", "metadata remove 9", "server rm 9"]);
 }
 
+/// A run that ended while a metadata server caught up is continued.
+#[test]
+fn a_learner_gets_its_vote() {
+    let mut state = present();
+    state.learners.insert(NodeId::new(1));
+    let steps = commands(&plan(&wanted(""), Some(&state)));
+    assert_eq!(steps, ["metadata add 1"]);
+}
+
 /// A server that the file does not name stays, and is reported.
 #[test]
 fn a_lost_line_costs_no_server() {
