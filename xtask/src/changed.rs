@@ -23,6 +23,8 @@ const GUARDS: &[(&str, &[Part])] = &[
     ("metadata/service/src/destruction",                   &[Datasets, Life]),
     ("metadata/service/src/ring_keys",                     &[Datasets, Life]),
     ("metadata/service/src/transfers",                     &[Datasets, Life]),
+    ("metadata/service/src/recovery",                      &[Faults]),
+    ("strongroom/commands/recovery",                       &[Faults]),
     ("gateway sigv4",                                      &[Clients, Datasets]),
     ("identity strongroom/console strongroom/root-key",    &[Services]),
     ("strongroom/dataset strongroom/media",                &[Datasets]),
