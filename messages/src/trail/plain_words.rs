@@ -10,9 +10,9 @@
 use types::{BucketId, Label, LabelCatalogue};
 
 /// Arguments whose names say nothing.
-const MEANINGLESS_NAMES: [&str; 3] = ["request", "change", "new"];
+const MEANINGLESS_NAMES: [&str; 4] = ["request", "change", "new", "ceilings"];
 /// Values whose names say nothing.
-const WRAPPERS: [&str; 3] = ["Some", "ByteCount", "Id"];
+const WRAPPERS: [&str; 5] = ["Some", "ByteCount", "Id", "ShareChange", "Measures"];
 /// No argument is nested deeper. What is, is left out.
 const MAX_DEPTH: usize = 16;
 
@@ -85,7 +85,7 @@ impl<'t> Parser<'t> {
         let Some(inside) = rest.strip_prefix(['(', '[', '{']) else {
             self.rest = rest;
             return match name {
-                "None" | ".." => String::new(),
+                "None" | "Keep" | ".." => String::new(),
                 name if self.bucket.as_deref() == Some(name) => String::new(),
                 name => words(name),
             };
