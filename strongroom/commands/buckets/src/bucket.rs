@@ -58,7 +58,8 @@ enum Action {
         /// The name
         #[arg(value_parser = bucket_name)]
         name: BucketName,
-        /// flash or spinning
+        /// The kind of disk
+        #[arg(value_name = "flash|spinning")]
         class: DiskClass,
         /// Move its existing objects too, in the background
         #[arg(long = "move")]

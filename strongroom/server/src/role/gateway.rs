@@ -116,9 +116,13 @@ pub(crate) struct GatewayArgs {
         value_delimiter = ','
     )]
     trusted_proxies: Option<Vec<String>>,
-    /// How trusted proxies name their clients: proxy-protocol or headers [default: headers at the http address with
+    /// How trusted proxies name their clients [default: headers at the http address with
     /// --s3-behind-tls, else proxy-protocol]
-    #[arg(long, value_name = "MODE", env = "STRONGROOM_PROXY_MODE")]
+    #[arg(
+        long,
+        value_name = "proxy-protocol|headers",
+        env = "STRONGROOM_PROXY_MODE"
+    )]
     proxy_mode: Option<String>,
     /// Address of S3 over https [default: none]
     #[arg(long, value_name = "ADDRESS", env = "STRONGROOM_S3_TLS")]
@@ -188,8 +192,12 @@ pub(crate) struct GatewayArgs {
     /// Memory for uploads and downloads, in MiB; at least 256 [default: a sixth of the memory]
     #[arg(long, value_name = "MIB", env = "STRONGROOM_TRANSFER_MEMORY_MIB", value_parser = host::size::parse_mib)]
     transfer_memory_mib: Option<u64>,
-    /// The library that encrypts object data: aws-lc, ring or aes-gcm [default: the faster of the first two]
-    #[arg(long, value_name = "NAME", env = "STRONGROOM_CRYPTO_PROVIDER")]
+    /// The library that encrypts object data [default: the faster of the first two]
+    #[arg(
+        long,
+        value_name = "aws-lc|ring|aes-gcm",
+        env = "STRONGROOM_CRYPTO_PROVIDER"
+    )]
     crypto_provider: Option<String>,
 }
 

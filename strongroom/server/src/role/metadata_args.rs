@@ -64,7 +64,7 @@ pub struct MetadataArgs {
     #[arg(long, value_name = "URL", env = "STRONGROOM_BACKUP_S3")]
     pub backup_s3: Option<String>,
     /// What stores the rows: sled, or lsm for millions of objects; a start moves them to it [default: the present one, and lsm once they outgrow sled]
-    #[arg(long, value_name = "ENGINE", env = "STRONGROOM_ROW_ENGINE")]
+    #[arg(long, value_name = "sled|lsm", env = "STRONGROOM_ROW_ENGINE")]
     pub row_engine: Option<RowEngine>,
     /// Memory for rows; other rows are read from disk [default: 1024]
     #[arg(long, value_name = "MIB", env = "STRONGROOM_ROW_CACHE_MIB", value_parser = host::size::parse_mib)]

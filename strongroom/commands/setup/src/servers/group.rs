@@ -25,8 +25,8 @@ enum Action {
         /// How they are coded [default: the profile of `init`, or the closest one that fits the servers]
         #[arg(long, value_name = "K+M")]
         profile: Option<Profile>,
-        /// The disks for that profile: flash or spinning
-        #[arg(long, requires = "profile", default_value_t = DiskClass::Flash)]
+        /// The disks for that profile
+        #[arg(long, value_name = "flash|spinning", requires = "profile", default_value_t = DiskClass::Flash)]
         class: DiskClass,
     },
 }
