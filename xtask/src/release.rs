@@ -1,4 +1,7 @@
-//! `cargo xtask release`: builds the program with profile-guided optimisation (docs/reference/performance.md has what it gains).
+//! `cargo xtask release`: builds the program with profile-guided optimisation.
+//!
+//! When it was chosen, a plain build took 1.15 to 1.75 times the processor time for small requests and listings, and 1.02
+//! to 1.07 times for objects of 64 MiB (`cargo xtask bench beside`). Requests that the workload lacks gain less.
 //!
 //! ```text
 //! target/guided/counting/         a build that counts which branches it takes

@@ -2,8 +2,8 @@
 //! write the rest of that file. A run replaces only the sections for which it has cases.
 
 use crate::links;
+use crate::s3::headlines;
 use crate::s3::rows::Case;
-use crate::s3::{headlines, table};
 use anyhow::{Context, Result, ensure};
 use bench_report::Run;
 use std::fs;
@@ -19,19 +19,19 @@ struct Section {
     picture: &'static str,
     caption: &'static str,
     is_in: fn(&Run) -> bool,
-    tables: fn(&Run) -> Result<String>,
+    tables: fn(&Run) -> String,
     chart: fn(&Run) -> Result<String>,
 }
 
-const SECTIONS: [Section; 3] = [
+const SECTIONS: [Section; 2] = [
     Section {
         name: "headlines",
         picture: "performance-headlines.svg",
-        caption: "Speed as a multiple of MinIO's",
+        caption: "Throughput as a multiple of MinIO's",
         is_in: |run| {
             Case::all().any(|case| run.cases.contains_key(&case.id()) && case.is_headline())
         },
-        tables: |run| Ok(headlines::tables(run)),
+        tables: headlines::tables,
         chart: headlines::chart,
     },
     Section {
@@ -39,18 +39,8 @@ const SECTIONS: [Section; 3] = [
         picture: "performance-links.svg",
         caption: "Share of the links, and bytes sent for each byte",
         is_in: |run| run.link_mbit.is_some(),
-        tables: |run| Ok(links::results::tables(run)),
+        tables: links::results::tables,
         chart: links::results::chart,
-    },
-    Section {
-        name: "all cases",
-        picture: "performance.svg",
-        caption: "GB/s by case and server",
-        is_in: |run| {
-            Case::all().any(|case| run.cases.contains_key(&case.id()) && !case.is_headline())
-        },
-        tables: table::of,
-        chart: table::chart,
     },
 ];
 
@@ -68,7 +58,7 @@ pub(crate) fn write(root: &Path, file: &Path) -> Result<()> {
     );
     let mut text = fs::read_to_string(&path).context("reading the document")?;
     for section in sections {
-        let new = replaced(&text, section.name, &results(&run, section)?);
+        let new = replaced(&text, section.name, &results(&run, section));
         text = new.with_context(|| format!("the document lacks the marks of {}", section.name))?;
         let picture = path.with_file_name(section.picture);
         fs::write(picture, (section.chart)(&run)?).context("writing the picture")?;
@@ -76,7 +66,7 @@ pub(crate) fn write(root: &Path, file: &Path) -> Result<()> {
     fs::write(&path, text).context("writing the document")
 }
 
-fn results(run: &Run, section: &Section) -> Result<String> {
+fn results(run: &Run, section: &Section) -> String {
     let machine = &run.machine;
     let repetitions = run.cases.values().flat_map(|servers| servers.values());
     let repetitions = match repetitions.map(Vec::len).min().unwrap_or(0) {
@@ -86,7 +76,7 @@ fn results(run: &Run, section: &Section) -> Result<String> {
     let links = run
         .link_mbit
         .map_or(String::new(), |mbit| format!("; links of {mbit} Mbit/s"));
-    Ok(format!(
+    format!(
         "\n{}, {} cores, {} GiB of memory, Linux {}, {}{links}; {} profile, {repetitions}.\n\n![{}]({})\n\n{}\n",
         machine.processor,
         machine.cores,
@@ -96,8 +86,8 @@ fn results(run: &Run, section: &Section) -> Result<String> {
         run.profile,
         section.caption,
         section.picture,
-        (section.tables)(run)?,
-    ))
+        (section.tables)(run),
+    )
 }
 
 fn mark(section: &str) -> String {

@@ -1,5 +1,5 @@
 //! `cargo xtask bench fleet`: the real metadata service with 100 storage servers, 1 000 disks and 64 gateways, of which
-//! the bytes and the clock are simulated. `docs/reference/fleet.md` says what is real, and has the figures.
+//! the bytes and the clock are simulated. `README.md` says what is real, and describes the model.
 //!
 //! | file | job |
 //! | --- | --- |

@@ -14,7 +14,7 @@ pub(crate) const FILLED_BYTES: u64 = DISK_BYTES / 4 * 3;
 pub(crate) const DISK_SHARE: f64 = 2e9 / 5.0;
 /// The same for each direction of a server's link: a fifth of 100 Gb/s.
 pub(crate) const LINK_SHARE: f64 = 100e9 / 8.0 / 5.0;
-/// Bytes a second that a busy server of 64 cores reads for its moves: 16 lanes, each as fast as in `bench repair`.
+/// Bytes a second that a busy server of 64 cores reads for its moves: 16 lanes, each as fast as a `dev` build in `bench repair`.
 pub(crate) const SERVER_PACE: f64 = 16.0 * 18e6;
 
 pub(crate) fn profile() -> Profile {

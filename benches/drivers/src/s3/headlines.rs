@@ -144,7 +144,7 @@ pub(crate) fn chart(run: &Run) -> Result<String> {
         .map(group);
     let groups: Vec<Group> = groups.filter(|group| !group.bars.is_empty()).collect();
     chart::draw(
-        "speed as processes ÷ MinIO, more is better",
+        "throughput ÷ MinIO, more is better",
         &SCHEMES.map(|(_, title)| title),
         &groups,
     )

@@ -1,10 +1,9 @@
-//! A run as a table, and as a chart.
+//! A run as a table.
 
 use super::rows::{Case, Kind};
 use crate::disk::{self, DISK};
 use crate::servers::{EARLIER, FLOOR, ONE_PROCESS, REFERENCE, STRONGROOM, garage, seaweedfs};
 use anyhow::Result;
-use bench_report::chart::{self, Group};
 use bench_report::{Run, Sample, Table, cell};
 use std::fmt::Write;
 
@@ -46,34 +45,6 @@ pub(crate) fn of(run: &Run) -> Result<String> {
         }
     }
     Ok(out)
-}
-
-/// The chart of a run of `bench s3`.
-pub(crate) fn chart(run: &Run) -> Result<String> {
-    let servers = servers(run);
-    let drawn = |case: &Case| {
-        let kinds = [
-            Kind::Get,
-            Kind::Ranges,
-            Kind::GetSmall,
-            Kind::Put,
-            Kind::Parts,
-            Kind::PutSmall,
-        ];
-        kinds.contains(&case.row.kind) && case.cache != "warm" && run.cases.contains_key(&case.id())
-    };
-    let group = |case: Case| {
-        let title = format!("{}, {} {}", case.row.title, case.scheme, case.cache);
-        let found = servers.iter().enumerate();
-        let bars =
-            found.filter_map(|(index, server)| Some((index, run.speed(&case.id(), server)?)));
-        Group {
-            title: title.trim().into(),
-            bars: bars.collect(),
-        }
-    };
-    let groups: Vec<Group> = Case::all().filter(drawn).map(group).collect();
-    chart::draw("GB/s, more is better", &servers, &groups)
 }
 
 /// The fastest other store in a case, and its speed.
