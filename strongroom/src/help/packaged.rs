@@ -44,7 +44,7 @@ fn with_values(command: Command) -> Command {
     let with_listed = |argument: Arg| match argument.get_value_names() {
         Some([name]) if name.contains('|') => {
             // Clap takes only static texts, and the process ends when the files are written.
-            let values = PossibleValuesParser::new((&*name.to_string().leak()).split('|'));
+            let values = PossibleValuesParser::new(name.to_string().leak().split('|'));
             argument.value_parser(values)
         }
         _ => argument,
