@@ -47,7 +47,8 @@ fn add_rows(words: &str, command: &Command, rows: &mut Vec<String>) {
         about.push_str(". Options: [configuration](configuration.md)");
     }
     if !command.has_subcommands() || !arguments.is_empty() {
-        let (operands, about) = (operands.collect::<String>(), about.unwrap_or_default());
+        let operands = cell(&operands.collect::<String>());
+        let about = about.unwrap_or_default();
         rows.push(format!("| **`{words}{operands}`** | {} |", cell(&about)));
     }
     let options = arguments.into_iter().filter(|_| !is_server);
