@@ -47,7 +47,7 @@ async fn no_limit_is_in_the_way() {
         assert!(output.status.success(), "{arguments:?}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
-    let folder = site.path("samples");
+    let [folder, manifest, ca] = ["samples", "manifest", "operator/ca.pem"].map(|it| site.path(it));
     fs::create_dir(&folder).unwrap();
     let files = Vec::from_iter((0..FILES).map(|it| (format!("{it}.txt"), format!("sample {it}"))));
     for (name, content) in &files {
@@ -64,13 +64,10 @@ async fn no_limit_is_in_the_way() {
             .extend((files.iter()).map(|(name, content)| (format!("{part}/{name}"), &**content)));
     }
     dataset(&["tag", "s3://samples", "v1"]);
-    let in_manifest = || {
-        let manifest = dataset(&["manifest", "s3://samples", "v1"]);
-        let lines = manifest.lines().filter(|line| line.contains(r#""key":"#));
-        Vec::from_iter(lines.map(str::to_owned))
-    };
-    let before = in_manifest();
-    assert_eq!(before.len(), imported.len());
+    let read_manifest = || dataset(&["manifest", "s3://samples", "v1"]);
+    let before = read_manifest();
+    assert_eq!(object_lines(&before).count(), imported.len());
+    fs::write(&manifest, &before).unwrap();
 
     hall.run(&["metadata", "backup", "full"]);
     site.begin_destruction("doomed");
@@ -81,11 +78,17 @@ async fn no_limit_is_in_the_way() {
     site.lose_system_disks(&["a", "b", "c"]);
     hall.run(&site.restore(&["--minutes", "60"]));
 
-    assert!(in_manifest() == before, "the version has changed");
+    dataset(&["verify", &manifest, "--ca", &ca]);
+    let is_same = object_lines(&read_manifest()).eq(object_lines(&before));
+    assert!(is_same, "the version has changed");
     imported.sort();
     assert_holds(&key, &imported).await;
     let refusal = support::get(&s3, "doomed", "0.txt").await.unwrap_err();
     assert!(refusal.is(404, "NoSuchBucket"), "{refusal:?}");
+}
+
+fn object_lines(manifest: &str) -> impl Iterator<Item = &str> {
+    manifest.lines().filter(|line| line.contains(r#""key":"#))
 }
 
 /// The bucket has these sorted keys with these contents, and nothing else. Each page of its listing is read in one batch,
