@@ -75,9 +75,6 @@ use crate::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
 
 /// The highest level that this build knows.
 pub const KNOWN: u32 = 10;
-/// The highest level of a released version, 0.4.0. Nothing is added to it: new commands, effects and rows belong to the
-/// next level.
-pub const RELEASED: u32 = 9;
 /// The level of a state that has no level row.
 pub const FIRST: u32 = 1;
 

@@ -4,12 +4,15 @@
 //! released server gets an entry that it cannot apply. `feature_levels.txt` gives every command, table and feature its
 //! level, and is compared with the sources. Whether a command refuses to run below its level is for its own test to show.
 
-use crate::feature_level::{self, KNOWN, RELEASED};
+use crate::feature_level::{self, KNOWN};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 const LIST: &str = include_str!("../feature_levels.txt");
+/// The highest level of a released version, 0.4.0. Nothing is added to it: new commands, effects and rows belong to the
+/// next level.
+const RELEASED: u32 = 9;
 /// How many lines of the list have a released level. It changes only together with [`RELEASED`].
 const RELEASED_LINES: usize = 421;
 
@@ -105,6 +108,6 @@ fn features(source: &str) -> impl Iterator<Item = String> {
     source.split("\npub const ").skip(1).filter_map(|constant| {
         let (name, rest) = constant.split_once(": u32 =")?;
         let value = rest.split_once(';')?.0.trim();
-        (!["KNOWN", "RELEASED"].contains(&name)).then(|| format!("feature {name} = {value}"))
+        (name != "KNOWN").then(|| format!("feature {name} = {value}"))
     })
 }
