@@ -34,11 +34,23 @@ def unsaved(life: Life) -> Iterator[str]:
             yield name
 
 
+def must_back_up(life: Life, name: str, backup: str) -> None:
+    """A cluster writes one backup at a time, so this waits for that of the schedule."""
+    answers = []
+
+    def has_its_turn() -> bool:
+        answers.append(life.sites[name].run(f"metadata backup {backup}"))
+        return "another backup is being written: scheduled-" not in answers[-1].text
+
+    until(has_its_turn)
+    life.must(name, answers[-1], "a backup")
+
+
 @step("backups", 5, unsaved)
 def back_up(life: Life, name: str) -> None:
     hall, people = life.halls[name], life.halls[name].people
     backup = f"day{len(hall.backups) + 1}"
-    life.must(name, life.sites[name].run(f"metadata backup {backup}"), "a backup")
+    must_back_up(life, name, backup)
     holdings = copy.deepcopy(Holdings(hall.buckets, hall.destruction, hall.erasures))
     is_destroying = hall.destruction and hall.destruction.stage != "waiting"
     state = "unknown" if is_destroying else "restorable"
@@ -75,7 +87,7 @@ def named_objects(answer: Answer) -> set[str]:
 def rehearse(life: Life, name: str, backup: str) -> Answer:
     site, state = life.sites[name], life.halls[name].backups[backup].state
     # It stands for the scheduled backup, which lets the newest key open the earlier ones.
-    life.must(name, site.run(f"metadata backup step{life.moment}"), "a backup")
+    must_back_up(life, name, f"step{life.moment}")
     answer = site.run(f"metadata rehearse {keys_and(life, name, backup)}")
     has_opened = answer.code in (0, NEEDS_ATTENTION)
     if has_opened and state == "void":
@@ -113,7 +125,7 @@ def restore(life: Life, name: str, backup: str) -> None:
     site.service("kill", *servers)
     for server in servers:
         empty(site.folder / server)
-    line = f"deploy restore {name}/cluster.toml {keys_and(life, name, backup)} --minutes 1"
+    line = f"deploy restore {name}/cluster.toml {keys_and(life, name, backup)} --minutes 2"
     dry_run = life.must(name, site.run(f"{line} --dry-run"), "the dry run of a restore")
     answer = site.run(line)
     lost = named_objects(answer)

@@ -12,7 +12,7 @@ from ..findings import Promise
 from ..life import Life
 from ..model import Bucket, Name
 from ..site import Site, shell
-from .backups import NEEDS_ATTENTION, recovery_key
+from .backups import NEEDS_ATTENTION, must_back_up, recovery_key
 from .faults import deploy, mend_all, must_tolerate
 from .objects import clear, versions
 from .table import each, step
@@ -60,11 +60,11 @@ def back_up_under_wrong_clocks(life: Life, name: str) -> None:
     site, earlier, later = life.sites[name], f"ahead{life.moment}", f"step{life.moment}"
     mend_all(life, name)
     with clocks_ahead(site, 20, [it for it in site.servers if "metadata" in it]):
-        life.must(name, site.run(f"metadata backup {earlier}"), "a backup")
+        must_back_up(life, name, earlier)
     # The schedule writes backups, too. All that exist now lack the next write.
     outdated = [it.name for it in (site.folder / "backups").iterdir()]
     must_tolerate(life, name)
-    life.must(name, site.run(f"metadata backup {later}"), "a backup")
+    must_back_up(life, name, later)
     answer = site.run(f"metadata rehearse --backup {name}/backups {recovery_key(life, name)}")
     if answer.code != NEEDS_ATTENTION:
         life.must(name, answer, "a rehearsal")
