@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use strongroom_tests::{Cluster, Shape};
 
-/// Without optimisation the build takes a fifth of the time. The test only asks whether the build succeeds.
+/// Without optimisation the build is quicker. The test only asks whether the build succeeds.
 const QUICK: [(&str, &str); 3] = [
     ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),
     ("CARGO_PROFILE_RELEASE_LTO", "off"),
