@@ -34,3 +34,6 @@ def main():
 
 
 main()
+# A thread of pyarrow may still hold a file of deltalake, and aborts the process if Python shuts
+# down meanwhile. That happens on a local folder too (delta-io/delta-rs#2184).
+os._exit(0)
