@@ -1,5 +1,6 @@
 //! Silent damage: flipped bits of stored shards. The scrub must find them and have them repaired while the disk serves.
 
+use crate::invariant::Event;
 use crate::world::World;
 use disk::sim::SimDisk;
 use disk::{BLOCK, DiskIo};
@@ -12,6 +13,7 @@ use storage_node::Node;
 use storage_node::record::RecordHeader;
 use storage_node::volume::VolumeId;
 use strongroom_tests::Dice;
+use types::shard::ChunkDescription;
 use types::{ByteOffset, DiskId, ShardKey};
 
 /// Duration of a scrub round.
@@ -44,6 +46,7 @@ impl Damaged {
 /// The record of a shard, or an earlier record with the same key.
 struct Record {
     key: ShardKey,
+    chunk: ChunkDescription,
     volume: String,
     at: u64,
     length: u64,
@@ -100,6 +103,16 @@ impl World {
             spoilt.extend(header.map(|header| (disk, header.key)));
         }
         self.wires.watch.look_at_disks(&held.collect(), &spoilt);
+    }
+
+    /// Shows the invariants every record on the disks. What repairs and moves write passes no wire.
+    pub(crate) async fn look_at_records(&self) {
+        for (bay, disk) in self.disks() {
+            for record in records(&self.bays[bay].disk(), disk).await {
+                let stored = Event::stored(disk, record.key, &record.chunk);
+                self.wires.watch.report(&stored);
+            }
+        }
     }
 
     /// Damaged shards that are neither repaired nor deleted.
@@ -186,6 +199,7 @@ async fn records(disk: &SimDisk, id: DiskId) -> Vec<Record> {
             if at as u64 + length <= bytes.len() as u64 {
                 records.push(Record {
                     key: header.key,
+                    chunk: header.chunk,
                     volume: file.name.clone(),
                     at: at as u64,
                     length,

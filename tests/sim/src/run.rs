@@ -100,6 +100,7 @@ fn simulate(seed: u64, doomed: Option<Doomed>, plant: Option<Plant>, record: Rec
         let lived = AssertUnwindSafe(run.live(doomed)).catch_unwind().await;
         let watch = run.world.wires.watch.clone();
         if matches!(lived, Ok(Ok(()))) {
+            run.world.look_at_records().await;
             run.world.fleet.look().await;
             watch.end();
         }

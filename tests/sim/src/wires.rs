@@ -25,7 +25,7 @@ use strongroom_tests::Dice;
 use types::block;
 use types::placement::{Epoch, Slot};
 use types::shard::ChunkDescription;
-use types::{DiskId, NodeId, ShardKey, codec};
+use types::{DiskId, NodeId, ShardKey};
 
 /// One of so many messages is lost.
 pub(crate) const LOST: u64 = 150;
@@ -328,7 +328,7 @@ impl ShardStore for Shards {
     fn put(&self, request: PutShard) -> BoxFuture<'_, Result<(), PutError>> {
         let (node, disk) = (Arc::clone(&self.node), request.disk);
         let (watch, key) = (self.wires.watch.clone(), request.key);
-        let chunk = *blake3::hash(&codec::encode(&request.chunk)).as_bytes();
+        let stored = Event::stored(disk, key, &request.chunk);
         let overwrites = self.plant == Some(Plant::ReusedChunks);
         let put = async move {
             let mut put = node.put(request.clone()).await;
@@ -340,7 +340,7 @@ impl ShardStore for Shards {
                 put = node.put(request).await;
             }
             if put.is_ok() {
-                watch.report(&Event::Stored { disk, key, chunk });
+                watch.report(&stored);
             }
             put
         };

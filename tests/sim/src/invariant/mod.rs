@@ -42,7 +42,8 @@ use metadata::raft::{LogPosition, LoggedEntry};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use types::{DiskId, RequestId, ShardKey};
+use types::shard::ChunkDescription;
+use types::{DiskId, RequestId, ShardKey, codec};
 
 pub(crate) use shards::kept_run;
 
@@ -166,6 +167,13 @@ pub(crate) enum Event {
     Walked,
     /// The copy on the disks has all entries before this index.
     Copied { next: u64 },
+}
+
+impl Event {
+    pub(crate) fn stored(disk: DiskId, key: ShardKey, chunk: &ChunkDescription) -> Self {
+        let chunk = *blake3::hash(&codec::encode(chunk)).as_bytes();
+        Self::Stored { disk, key, chunk }
+    }
 }
 
 /// The rows before an entry.

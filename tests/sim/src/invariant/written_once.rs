@@ -1,6 +1,6 @@
-//! A chunk id is written once. Everything that disks acknowledge under one id belongs to one chunk. The runs of a
-//! commit are inside a live lease of its session, and share no chunk with any other run, live or dead. A run changes
-//! its blob only when a recoding retires it.
+//! A chunk id is written once. Everything that gateways and repairs store under one id belongs to one chunk. The runs
+//! of a commit are inside a live lease of its session, and share no chunk with any other run, live or dead. A run
+//! changes its blob only when a recoding retires it.
 
 use super::shards::{run_of, trailing};
 use super::{Event, Holds, Invariant};

@@ -228,11 +228,11 @@ fn skipped_damage_is_found() {
     finds(Plant::SkippedDamage, "damage stays");
 }
 
-/// Repairs that write unverified data leave objects whose segments fail their authentication.
+/// Repairs that write unverified data store another chunk under the id of the lost one.
 #[test]
 #[ignore = "long; the part `seeds` runs it"]
 fn unproved_repairs_are_found() {
-    finds(Plant::UnprovedRepairs, " is Err(Damaged {");
+    finds(Plant::UnprovedRepairs, "written once: ");
 }
 
 /// A version leaves its bucket although it is retained, because the command that deletes it does not care.
