@@ -11,8 +11,9 @@ from typing import Any, NamedTuple
 
 from .findings import Finding
 
-# No life takes this long, since each of its waits has a limit.
+# A life gives up after this time, and is killed if it does not.
 LIFE_SECONDS = 1800
+KILL_SECONDS = LIFE_SECONDS + 60
 
 
 class Found(NamedTuple):
@@ -86,7 +87,7 @@ class Runs:
         # The life ends with this process, however that ends.
         tied = ["setpriv", "--pdeathsig", "KILL"]
         return subprocess.run(
-            [*tied, "timeout", "--signal=KILL", str(LIFE_SECONDS), *tied, *command],
+            [*tied, "timeout", "--signal=KILL", str(KILL_SECONDS), *tied, *command],
             env=environment,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
