@@ -91,7 +91,9 @@ class Life:
             return is_final and status.get("verdict", {}).get("level") == "good"
 
         if not until(is_good, 2 * PATIENCE):
-            said = f"{site.ask('status').text} {site.ask('repair status').text}"
+            # What is asked now may be good already.
+            said = f"last seen: {status.get('verdict')}\n"
+            said += f"{site.ask('status').text} {site.ask('repair status').text}"
             self.end(Promise.ENDS, "a mended site becomes good", said, name)
         self.halls[name].is_recovering = False
 
