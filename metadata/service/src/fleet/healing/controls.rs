@@ -3,6 +3,7 @@
 
 use super::outages::Outages;
 use crate::fleet::Fleet;
+use crate::fleet::placement_index::PlacementIndex;
 use messages::healing::{
     MAINTENANCE_SECONDS, MAX_MAINTENANCES, MIN_REPAIR_LIMIT, MaintenanceScope,
 };
@@ -12,7 +13,7 @@ use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::NODES;
+use metadata_state::tables::{DISKS, NODES};
 use types::ByteCount;
 use types::id::DiskId;
 use types::size::GIB;
@@ -102,10 +103,17 @@ impl Fleet {
         Ok(is_due && is_healing || is_large)
     }
 
-    /// Whether a disk is absent, and other disks have all its slots.
+    /// Whether a disk of the cluster is absent, and has no slots.
     pub(in crate::fleet) async fn is_healed(&self, disk: DiskId) -> Result<bool, MetadataError> {
-        let (placement, outages) = self.read_with_placement(Outages::read).await?;
-        Ok(outages.absent.contains_key(&disk) && placement.slots_of(disk).is_empty())
+        let read = move |store: &Store, placement: &PlacementIndex| {
+            let is_known = DISKS.contains(store, &disk)?;
+            Ok((Outages::read(store, placement)?, is_known))
+        };
+        let (placement, (outages, is_known)) = self.read_with_placement(read).await?;
+        // No row notes the absence of a disk that was lost before it got a slot.
+        let is_absent =
+            outages.absent.contains_key(&disk) || self.disk_reports.lock().is_silent(disk);
+        Ok(is_known && is_absent && placement.slots_of(disk).is_empty())
     }
 }
 

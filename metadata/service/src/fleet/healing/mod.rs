@@ -94,13 +94,15 @@ impl DiskReports {
         ABSENT_AFTER.saturating_sub(led.unwrap_or_default())
     }
 
+    /// Whether this leader knows that a disk is not there.
+    fn is_silent(&self, disk: DiskId) -> bool {
+        self.blind_for().is_zero() && !self.is_present(disk)
+    }
+
     /// Disks with slots that are not there, whether a row says so or not.
     fn silent_disks(&self, placement: &PlacementIndex) -> BTreeSet<DiskId> {
-        let knows = self.blind_for().is_zero();
         let disks = placement.disks_with_slots();
-        disks
-            .filter(|disk| knows && !self.is_present(*disk))
-            .collect()
+        disks.filter(|disk| self.is_silent(*disk)).collect()
     }
 }
 

@@ -74,6 +74,29 @@ async fn a_lost_server_is_healed_on_all_others() {
     assert_eq!(hall.server.health(Vec::new()).await.unwrap().healing, None);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_is_lost_before_it_has_slots_is_removed_without_a_drain() {
+    let mut hall = Hall::new(7, 1, None).await;
+    hall.pass(CALM).await;
+    let disk = hall.new_disk(hall.nodes[0]).await;
+    let new = disk.id;
+    hall.server.admit_disk(disk).await.unwrap();
+    hall.pass(1).await;
+    assert_eq!(hall.slots_of(new).await, 0);
+    assert!(hall.server.fleet.remove_disk(new).await.is_err());
+
+    hall.away.insert(new);
+    hall.pass(DUE).await;
+    hall.change_leader().await;
+    hall.pass(2).await;
+    // This leader does not know yet which disks are there.
+    assert!(hall.server.fleet.remove_disk(new).await.is_err());
+    hall.pass(DUE).await;
+    for _ in 0..2 {
+        hall.server.fleet.remove_disk(new).await.unwrap();
+    }
+}
+
 /// A disk that comes back keeps the slots that have not moved yet, and its time starts again when it leaves again.
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_comes_back_counts_at_once() {
