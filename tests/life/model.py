@@ -96,7 +96,7 @@ class Bucket:
     approved_at_level: int | None = None
     offered: list[State] = field(default_factory=list)
     last_confirmed: State | None = None
-    # Contents that were written after the backup from which it was restored.
+    # Contents that were written after the backup from which it was restored, and did not come back.
     forgotten: set[int] = field(default_factory=set)
 
     def __str__(self) -> str:
@@ -173,7 +173,8 @@ class Destruction:
     named: dict[Hashable, int] = field(default_factory=dict)
     # Contents that an erasure may take wherever they are.
     contents: set[int] = field(default_factory=set)
-    follows_request: bool = False
+    # If it follows requests of the other site: the contents of the erasures that have asked.
+    requested: set[int] | None = None
     # Uploads after this one came after the approval.
     last_write: int = 0
     # "waiting", "deleting", or "deleted" while keys are replaced.

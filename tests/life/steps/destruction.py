@@ -78,8 +78,8 @@ def begin(life: Life, bucket: Bucket, destruction: Destruction, options: str) ->
         (name, entry) for name, entry in bucket.names.items() if destruction.names(bucket, name)
     ]
     destruction.last_write = next(life.writes)
-    if destruction.follows_request:
-        named = [(name, entry) for name, entry in named if entry.number in destruction.contents]
+    if destruction.requested is not None:
+        named = [(name, entry) for name, entry in named if entry.number in destruction.requested]
         # A request is for one content, and another one's may still be on its way.
         named = named if len({entry.number for _, entry in named}) == 1 else []
     elif destruction.is_erasure:
@@ -128,19 +128,23 @@ def erasures_for(life: Life, bucket: Bucket) -> list[Destruction]:
 @step("erasure", 8, asked)
 def follow_request(life: Life, bucket: Bucket) -> None:
     """The operators run the command that `site ls` prints."""
-    commands = [shlex.split(it) for it in requests(life, bucket)]
+    commands = {tuple(shlex.split(it)): number for it, number in requests(life, bucket).items()}
     if not commands:
         raise Refused
     # Each ends with the option, the record, and the object versions.
-    at = commands[0].index("--after") + 2
-    option, record, *member = named = commands[0][at:-2]
-    versions = ",".join(it[-1] for it in commands if it[at:-2] == named)
+    first = next(iter(commands))
+    at = first.index("--after") + 2
+    option, record, *member = named = first[at:-2]
+    followed = {it[-1]: number for it, number in commands.items() if it[at:-2] == named}
+    versions = ",".join(followed)
     key, name = record.split("/")[1], "".join(member)
-    destruction = Destruction(option[2:], key=key, member=name, follows_request=True)
+    destruction = Destruction(option[2:], key=key, member=name)
     # The record may be a copy of what the other site's operators have named.
     far = life.halls[other(bucket.site)]
-    erasures = (it for it in (*far.erasures, far.destruction) if it and it.member == name)
+    erasures = [it for it in (*far.erasures, far.destruction) if it and it.member == name]
     destruction.contents = {number for it in erasures for number in it.contents}
+    asking = (it for it in erasures if it.number in followed.values())
+    destruction.requested = {number for it in asking for number in it.contents}
     begin(life, bucket, destruction, shlex.join([*named, "--object-version", versions]))
     for erasure in erasures_for(life, bucket):
         erasure.is_answered |= (erasure.key, erasure.member) == (key, name)

@@ -55,6 +55,7 @@ def receive(life: Life, source: Bucket, state: State, answer: Answer) -> Bucket 
     if state is not before:
         check_direction(life, source, before, state)
         install(life, mirror, 0, state.objects, answer)
+        mirror.forgotten -= {entry.number for entry in state.objects.values()}
         mirror.shows_moment = state.moment
         mirror.offered.append(state)
         mirror.kept |= {(key, entry.number) for key, entry in before.objects.items()}
@@ -156,11 +157,11 @@ def check_requests(life: Life, source: Bucket, mirror: Bucket, sent: int) -> Non
             life.report(Promise.TRUE, "the other site is asked to erase", detail)
 
 
-def requests(life: Life, bucket: Bucket) -> list[str]:
-    """The commands that follow the other site's erasures."""
+def requests(life: Life, bucket: Bucket) -> dict[str, int]:
+    """The commands that follow the other site's erasures, with the numbers of those."""
     answer = life.must(bucket.site, life.sites[bucket.site].run("site ls --json"), "`site ls`")
-    commands = (it["to_follow"] for it in answer.json()["erasures"])
-    return [it for it in commands if f"{bucket.name}#" in it]
+    listed = (it for it in answer.json()["erasures"] if f"{bucket.name}#" in it["to_follow"])
+    return {it["to_follow"]: int(it["destruction"]) for it in listed}
 
 
 def check_kept(life: Life, mirror: Bucket, circumstance: str = "") -> None:
