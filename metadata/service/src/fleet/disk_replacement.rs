@@ -16,6 +16,7 @@ use metadata_state::apply::MAX_SWAPS;
 use metadata_state::command::{ClusterCommand, Command, MemberSwap, NamespaceCommand};
 use metadata_state::placement::replacement_planner::{self, ReplacementStep};
 use metadata_state::reply::{Refusal, Reply};
+use metadata_state::store::Store;
 use metadata_state::tables::{GROUP_EPOCHS, GroupEpochRow, REPLACEMENTS};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +40,25 @@ impl Fleet {
         }
         let turn = Arc::clone(&self.replacing).lock_owned().await;
         run_to_completion(self.shared().swap_all(lost, turn)).await
+    }
+
+    /// Refuses a disk whose replacement of another has not ended: it may still get the slots that cannot be healed.
+    pub(super) async fn refuse_successor(&self, disk: DiskId) -> Result<(), MetadataError> {
+        let read = move |store: &Store| {
+            for row in REPLACEMENTS.entries(store, &[]) {
+                let (lost, row) = row?;
+                if row.new == disk && !row.done {
+                    return Ok(Some(lost));
+                }
+            }
+            Ok(None)
+        };
+        match self.core.read(read).await? {
+            Some(lost) => Err(MetadataError::DisksUnchanged(format!(
+                "{disk} replaces {lost}, which is not healed yet; `strongroom repair status` shows the progress"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Ends a replacement in the background, unless one is being ended.

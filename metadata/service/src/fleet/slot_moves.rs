@@ -383,10 +383,11 @@ impl Fleet {
     /// Forgets a drained or healed disk that has no slot left.
     ///
     /// # Errors
-    /// When it has slots, or is not drained, or the service does not answer.
+    /// When it has slots, is not drained or is still replacing a disk, or the service does not answer.
     pub async fn remove_disk(&self, disk: DiskId) -> Result<(), MetadataError> {
         self.require_slot_moves().await?;
         self.refuse_while_held().await?;
+        self.refuse_successor(disk).await?;
         if self.is_healed(disk).await? {
             self.core
                 .propose_cluster_change(ClusterCommand::DrainDisk { disk, drain: true })

@@ -103,7 +103,7 @@ impl Fleet {
         Ok(is_due && is_healing || is_large)
     }
 
-    /// Whether a disk of the cluster is absent, and has no slots.
+    /// Whether a disk of the cluster is absent, and neither has slots nor gets any.
     pub(in crate::fleet) async fn is_healed(&self, disk: DiskId) -> Result<bool, MetadataError> {
         let read = move |store: &Store, placement: &PlacementIndex| {
             let is_known = DISKS.contains(store, &disk)?;
@@ -113,7 +113,9 @@ impl Fleet {
         // No row notes the absence of a disk that was lost before it got a slot.
         let is_absent =
             outages.absent.contains_key(&disk) || self.disk_reports.lock().is_silent(disk);
-        Ok(is_known && is_absent && placement.slots_of(disk).is_empty())
+        let is_empty =
+            placement.slots_of(disk).is_empty() && placement.moving_to(disk).next().is_none();
+        Ok(is_known && is_absent && is_empty)
     }
 }
 

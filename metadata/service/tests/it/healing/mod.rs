@@ -97,6 +97,47 @@ async fn a_disk_that_is_lost_before_it_has_slots_is_removed_without_a_drain() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_refused_removal_does_not_drain_a_disk_that_is_being_filled() {
+    let mut hall = Hall::new(7, 1, None).await;
+    hall.count_slots(|_| 0).await;
+    hall.copies = false;
+    let disk = hall.new_disk(hall.nodes[0]).await;
+    let new = disk.id;
+    hall.server.admit_disk(disk).await.unwrap();
+    hall.pass(CALM + DUE).await;
+    assert!(!hall.tasks_of(new).await.is_empty());
+    hall.away.insert(new);
+    // The moves to a silent disk end after ten minutes.
+    for _ in 0..600 + DUE {
+        hall.pass(1).await;
+        if hall.server.fleet.remove_disk(new).await.is_ok() {
+            return;
+        }
+        let disks = hall.server.fleet.slots().await.unwrap().disks;
+        assert!(disks.iter().all(|it| !it.draining));
+    }
+    panic!("{new} is never removed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_successor_stays_until_the_disk_that_it_replaces_is_healed() {
+    let mut hall = Hall::new(7, 1, None).await;
+    let lost = hall.lose_server(0);
+    hall.copies = false;
+    hall.pass(DUE).await;
+    let new = hall.new_disk(hall.nodes[0]).await;
+    hall.away.insert(new.id);
+    hall.server.replace_disk(lost, new.clone()).await.unwrap();
+    hall.pass(DUE).await;
+    let refused = hall.server.fleet.remove_disk(new.id).await.unwrap_err();
+    assert!(refused.to_string().contains("not healed yet"), "{refused}");
+    hall.copies = true;
+    hall.until_healed(lost).await;
+    hall.pass(DUE).await;
+    hall.server.fleet.remove_disk(new.id).await.unwrap();
+}
+
 /// A disk that comes back keeps the slots that have not moved yet, and its time starts again when it leaves again.
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_comes_back_counts_at_once() {
