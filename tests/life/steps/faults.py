@@ -216,12 +216,14 @@ def deploy(life: Life, name: str) -> None:
 def lose_disk(life: Life, name: str, disk: str) -> None:
     site = life.sites[name]
 
-    def replace() -> None:
-        # The server may have begun a volume while the folder was being emptied.
+    def is_replaced() -> bool:
+        # Until it notices the loss, the server may begin a volume in the emptied folder.
         if site.disk_id(disk) in (number, None) and not (site.folder / disk / "stamp").exists():
             empty(site.folder / disk)
-        is_replaced = until(lambda: site.ask(f"disk replace {number}").ok, 20)
-        if not is_replaced and site.disk_id(disk) in (number, None):
+        return site.ask(f"disk replace {number}").ok
+
+    def replace() -> None:
+        if not until(is_replaced, 20) and site.disk_id(disk) in (number, None):
             life.must(name, site.run(f"disk replace {number}"), "`disk replace`")
 
     break_(life, name, f"{disk} is lost", "storage", replace)
