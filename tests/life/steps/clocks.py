@@ -65,7 +65,12 @@ def back_up_under_wrong_clocks(life: Life, name: str) -> None:
     outdated = [it.name for it in (site.folder / "backups").iterdir()]
     must_tolerate(life, name)
     must_back_up(life, name, later)
-    answer = site.run(f"metadata rehearse --backup {name}/backups {recovery_key(life, name)}")
+    rehearse = f"metadata rehearse {recovery_key(life, name)} --backup {name}/backups"
+    answer = site.run(rehearse)
+    # A future date from before a restore may also be of a history that the restore did not know.
+    proposed = re.search(r"/backups/(\S+) was written after more restores: name one", answer.text)
+    if proposed and any(it.startswith("restored") for it in life.halls[name].past):
+        answer = site.run(f"{rehearse}/{proposed[1]}")
     if answer.code != NEEDS_ATTENTION:
         life.must(name, answer, "a rehearsal")
     if re.search(r"/backups/(\S+), written", answer.out)[1] in outdated:
