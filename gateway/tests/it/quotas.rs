@@ -3,8 +3,7 @@
 use crate::cluster::World;
 use crate::wire::{Reply, ask};
 use messages::UsageService;
-use messages::metadata::MetadataError;
-use messages::usage::{LimitChange, QuotaChange, QuotaHolder};
+use messages::usage::{LimitChange, QuotaChange, QuotaHolder, UsageCount};
 use std::time::{Duration, Instant};
 use types::TenantId;
 
@@ -12,25 +11,18 @@ const MIB: usize = 1 << 20;
 
 async fn limit(world: &World, holder: QuotaHolder, bytes: LimitChange, objects: LimitChange) {
     let change = QuotaChange { bytes, objects };
-    let began = Instant::now();
-    loop {
-        match world.service.set_quota(holder, change).await {
-            // The leader counts usage from its first round on.
-            Err(MetadataError::Unavailable(why)) => {
-                assert!(began.elapsed() < Duration::from_secs(10), "{why}");
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-            set => {
-                set.expect("set");
-                return;
-            }
-        }
-    }
+    world.service.set_quota(holder, change).await.expect("set");
 }
 
+/// A world with a bucket. No quota applies before the leader's first rounds have counted it.
 async fn world() -> (World, QuotaHolder) {
     let world = World::new().await;
     ask("PUT", "/bucket").send(world.address).await;
+    let began = Instant::now();
+    while world.service.tenant_usages().await.expect("listed")[0].usage == UsageCount::Counting {
+        assert!(began.elapsed() < Duration::from_secs(10), "it is counting");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
     let buckets = world.service.bucket_usages(None).await.expect("listed");
     let holder = QuotaHolder::Bucket(buckets[0].bucket.id);
     (world, holder)

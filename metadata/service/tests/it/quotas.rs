@@ -28,22 +28,18 @@ fn exceeded<T>(what: ExceededQuota) -> Result<T, MetadataError> {
 }
 
 impl Gateway {
-    /// Sets a quota once usage is kept. The leader turns usage on in its first round.
+    /// Sets a quota once all buckets are counted. No quota applies before the leader's first rounds have done so.
     async fn limit(
         &self,
         holder: QuotaHolder,
         change: QuotaChange,
     ) -> Result<Quota, MetadataError> {
         let began = Instant::now();
-        loop {
-            match self.server.set_quota(holder, change).await {
-                Err(MetadataError::Unavailable(why)) => {
-                    assert!(began.elapsed() < Duration::from_secs(10), "{why}");
-                    tokio::task::yield_now().await;
-                }
-                answer => return answer,
-            }
+        while self.server.tenant_usages().await.unwrap()[0].usage == UsageCount::Counting {
+            assert!(began.elapsed() < Duration::from_secs(10), "it is counting");
+            tokio::task::yield_now().await;
         }
+        self.server.set_quota(holder, change).await
     }
 
     /// The bucket's usage, once it is counted.
