@@ -11,7 +11,7 @@ use messages::AdminService;
 use messages::admin::MetadataMember;
 use messages::metadata::MetadataError;
 use messages::shard_store::{DiskReport, DiskState};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use types::DiskId;
 
@@ -94,9 +94,9 @@ fn look(
     Ok(judge(&cluster.status()?))
 }
 
-/// No data depends on any other disk, whatever its state is. That includes one that was just removed, and that a gateway
-/// still lists. `None`: the leader runs an earlier build, so every disk counts.
-pub struct DisksWithSlots(Option<BTreeSet<DiskId>>);
+/// The number of slots of each disk that the leader knows. No data depends on a disk without slots, whatever its state
+/// is. `None`: the leader runs an earlier build, so every disk counts.
+pub struct DisksWithSlots(Option<BTreeMap<DiskId, u64>>);
 
 impl DisksWithSlots {
     pub fn ask(cluster: &Cluster) -> Result<Self> {
@@ -105,15 +105,21 @@ impl DisksWithSlots {
                 Err(MetadataError::NoSuchCall) => Ok(Self(None)),
                 slots => {
                     let disks = slots.context("asking for the slots of the disks")?.disks;
-                    let used = disks.iter().filter(|it| it.slots > 0);
-                    Ok(Self(Some(used.map(|it| it.disk).collect())))
+                    let slots = disks.iter().map(|it| (it.disk, it.slots));
+                    Ok(Self(Some(slots.collect())))
                 }
             },
         )
     }
 
     pub fn includes(&self, disk: DiskId) -> bool {
-        self.0.as_ref().is_none_or(|used| used.contains(&disk))
+        let has_slots = |slots: &BTreeMap<_, u64>| slots.get(&disk).is_some_and(|&it| it > 0);
+        self.0.as_ref().is_none_or(has_slots)
+    }
+
+    /// Gateways list a removed disk until they fetch the next table.
+    fn is_removed(&self, disk: DiskId) -> bool {
+        self.0.as_ref().is_some_and(|it| !it.contains_key(&disk))
     }
 }
 
@@ -156,7 +162,8 @@ fn doubt_of_status(status: &ClusterStatus, used: &DisksWithSlots) -> Option<Stri
     let given_up: Vec<DiskId> = healing.flat_map(|it| &it.away).map(|it| it.disk).collect();
     let silent = Verdict::of(status).servers_away;
     let is_awaited = |disk: &DiskId| {
-        !given_up.contains(disk) && silent.iter().any(|server| server.disks.contains(disk))
+        let is_silent = silent.iter().any(|server| server.disks.contains(disk));
+        is_silent && !given_up.contains(disk) && !used.is_removed(*disk)
     };
     let disks = status
         .disks
@@ -203,17 +210,36 @@ mod tests {
         let mut status = sound();
         lose(&mut status, 0, "it is empty", 0);
         let disk = status.disks[0].disk;
-        let others = status.disks[1..].iter().map(|it| it.disk).collect();
+        let others = status.disks[1..].iter().map(|it| (it.disk, 1)).collect();
         assert_eq!(
             doubt_of_status(&status, &DisksWithSlots(Some(others))),
             None
         );
-        for used in [Some([disk].into()), None] {
+        for used in [Some([(disk, 1)].into()), None] {
             assert_eq!(
                 doubt_of_status(&status, &DisksWithSlots(used)).unwrap(),
                 "disk1 is absent: it is empty"
             );
         }
+    }
+
+    /// The disks of a silent server are waited for, although they have no slots, until they are removed.
+    #[test]
+    fn a_removed_disk_is_not_awaited() {
+        use cluster_status::status::samples::{lose, sound};
+        let mut status = sound();
+        for at in 0..2 {
+            lose(&mut status, at, "server4 does not answer", 0);
+        }
+        let doubt = |known: &[DiskReport]| {
+            let slots = known.iter().map(|it| (it.disk, 0)).collect();
+            doubt_of_status(&status, &DisksWithSlots(Some(slots)))
+        };
+        assert_eq!(
+            doubt(&status.disks).unwrap(),
+            "disk1 is absent: server4 does not answer"
+        );
+        assert_eq!(doubt(&status.disks[2..]), None);
     }
 
     /// A metadata server that is away, behind or waiting for its vote is a reason to wait.
