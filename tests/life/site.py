@@ -34,7 +34,11 @@ SHORT_WAITS = {
     "STRONGROOM_LOOK_THROUGH_SECONDS": "20",
     "STRONGROOM_DRAIN_SECONDS": "0",
 }
-BUSY = re.compile("is unavailable|timed out|no metadata server leads|SlowDown|outcome is unknown")
+BUSY = re.compile(
+    "is unavailable|timed out|no metadata server leads|SlowDown|outcome is unknown"
+    # A search is kept in the memory of one leader.
+    "|the search was interrupted"
+)
 
 
 @dataclass
