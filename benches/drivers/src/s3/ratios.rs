@@ -1,7 +1,7 @@
 //! Compares a short run with the ratios in `benches/ratios.json`.
 //!
-//! The ratios are speeds relative to the reference in the same run, because a slower machine slows both. They apply to
-//! the dev profile, not to a release.
+//! The ratios are speeds relative to the reference in the same run, because a busy machine slows both. They apply to
+//! the dev profile, and to one kind of processor: the reference only copies, while Strongroom hashes and encrypts.
 
 use crate::servers::{REFERENCE, STRONGROOM};
 use anyhow::{Context, Result};
@@ -16,6 +16,7 @@ const KEPT: &str = "benches/ratios.json";
 #[derive(Serialize, Deserialize)]
 struct Kept {
     profile: String,
+    processor: String,
     /// For each case the median, the lowest and the highest ratio.
     ratios: BTreeMap<String, [f64; 3]>,
 }
@@ -43,6 +44,7 @@ pub(crate) fn compare(root: &Path, run: &Run, keep: bool) -> Result<()> {
             .map(|(case, figure)| (case.clone(), triple(figure)));
         let kept = Kept {
             profile: run.profile.clone(),
+            processor: run.machine.processor.clone(),
             ratios: ratios.collect(),
         };
         let text = serde_json::to_string_pretty(&kept)? + "\n";
@@ -54,8 +56,14 @@ pub(crate) fn compare(root: &Path, run: &Run, keep: bool) -> Result<()> {
         "\nthroughput ÷ reference, {} profile",
         run.profile
     ));
+    let is_comparable = kept.processor == run.machine.processor;
+    if !is_comparable {
+        let other = &kept.processor;
+        print(&format!("not compared: the kept ratios are from {other}"));
+    }
     for (case, figure) in &now {
-        print(&line(case, *figure, kept.ratios.get(case)));
+        let kept = kept.ratios.get(case).filter(|_| is_comparable);
+        print(&line(case, *figure, kept));
     }
     Ok(())
 }
