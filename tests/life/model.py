@@ -265,6 +265,8 @@ class Hall(Holdings):
     is_denied: bool = False
     # Until then, a change of access need not have reached the gateway.
     access_settles: float = 0
+    # When the last restore was released, on the monotonic clock.
+    released: float = 0
     people: People = field(default_factory=People)
     # Who has read which key of which bucket.
     readings: set[tuple[str, str, str]] = field(default_factory=set)

@@ -38,6 +38,8 @@ def recover_from_losing(life: Life, name: str, lost: str) -> None:
     line = f"deploy restore {name}/cluster.toml {recovery_key(life, name)} --minutes 2"
     if lost == "two-metadata-servers":
         line += f" --backup {name}/node3/metadata"
+        # While the copy lacks the release of the last restore, the operator is asked to choose.
+        time.sleep(max(0, life.halls[name].released + COPIED_SECONDS - time.monotonic()))
         site.service("kill", *(it for it in site.servers if "metadata" in it))
         for machine in MACHINES[:2]:
             empty(site.folder / machine / "metadata")
