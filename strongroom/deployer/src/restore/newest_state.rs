@@ -173,7 +173,8 @@ impl Remains<'_> {
             };
             ensure!(
                 is_whole,
-                "the newest copy is of a restore that went back in time, and was never released. Choose one:{}",
+                "as far as the disks know, the newest copy is of a restore that went back in time, and was never \
+                 released. Choose one:{}",
                 [&copy]
                     .into_iter()
                     .chain(&earlier)
