@@ -90,6 +90,8 @@ class Bucket:
     has_role_since: int = 0
     # The version that `demote` has made. It is its owner's, who may remove it.
     demoted_as: int = 0
+    # What each `demote` has kept, under its names in those versions.
+    demoted: dict[Name, Entry] = field(default_factory=dict)
     last_contact: int = 0
     # Keys and contents that a mirror has shown, and must keep.
     kept: set[tuple[str, int]] = field(default_factory=set)

@@ -39,6 +39,7 @@ def demote(life: Life, bucket: Bucket) -> None:
     bucket.kept, bucket.has_role_since = set(bucket.numbers().items()), life.moment
     kept_as = re.search(r"kept as \S+--v(\d+)", answer.out)
     bucket.demoted_as = int(kept_as[1]) if kept_as else 0
+    bucket.demoted |= {Name(key, bucket.demoted_as): it for key, it in bucket.view().items()}
     # If the bucket becomes the sender again, the versions that it has now may travel.
     bucket.offered.append(State(life.moment, bucket.view()))
     for key in KEYS:

@@ -83,6 +83,10 @@ def remains(
         again = {it.number for it in later if not (destruction.is_erasure and bucket.is_mirror)}
         destroyed = set(destruction.named.values()) - again
         for name, body in BucketReader(life, bucket).other_names():
+            # `demote` may have kept what was written in the waiting time.
+            kept = bucket.demoted.get(name)
+            if kept and isinstance(kept.write, int) and kept.write > destruction.last_write:
+                continue
             is_named = destruction.names(bucket, name) and (bucket.made, name) in destruction.left
             if is_named and contents.number_in(body) in destroyed:
                 yield bucket.describe(name), body
