@@ -123,6 +123,7 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
         .metadata
         .iter()
         .any(|server| server.stopped.is_some());
+    let is_crowded = status.shared_servers.is_some_and(|it| it.crowded > 0);
     match health.redundancy(away) {
         Redundancy::Unreadable(_) if away.is_empty() => {
             let text = "All disks serve, and too few of them have the shards. `strongroom unreadable ls` lists the objects.";
@@ -155,6 +156,14 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
             "No data is stored yet",
             "The cluster is empty.".to_owned(),
         ),
+        Redundancy::Full if is_crowded && health.tolerates.is_some() => {
+            let text = "Stop no server until the groups have spread. `strongroom rebalance status` shows the moves.";
+            (
+                Level::Warn,
+                "Data may depend on one server",
+                text.to_owned(),
+            )
+        }
         Redundancy::Full if status.depends_on_one_of_its_devices() => {
             (Level::Warn, "Disks share a device", spare)
         }
@@ -204,13 +213,23 @@ fn common_trouble(node: NodeId, disks: &[&DiskReport]) -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::status::samples::{lose, sound};
+    use metadata::shared_servers::SharedServers;
+
+    fn crowd(status: &mut ClusterStatus, crowded: usize) {
+        status.shared_servers = Some(SharedServers {
+            groups: 9,
+            shards: 2,
+            servers_needed: 6,
+            crowded,
+        });
+    }
 
     /// Green means that nothing is missing.
     /// Method: take away one thing at a time.
     #[test]
     fn the_worst_fault_decides() {
         type Change = fn(&mut ClusterStatus);
-        let cases: [(Change, Level, &str); 9] = [
+        let cases: [(Change, Level, &str); 11] = [
             (|_| (), Level::Good, "All your data is safe"),
             (
                 |status| lose(status, 0, "it is empty", 9),
@@ -249,6 +268,8 @@ mod tests {
                 Level::Bad,
                 "Uploads are refused",
             ),
+            (|status| crowd(status, 0), Level::Good, "All your data"),
+            (|status| crowd(status, 1), Level::Warn, "Data may depend"),
             (|status| status.health = None, Level::Bad, "It is not known"),
         ];
         for (change, level, title) in cases {

@@ -171,7 +171,7 @@ function upkeepFindings({ health, shared_servers: shared }) {
     const what = disks.length === 1 ? disk_text : plural(disks.length, 'disk')
     return { level: goesOn ? 'info' : 'warn', title: `Healing of ${what}${goesOn ? '' : ' waits'}`, detail }
   })
-  if (shared) {
+  if (shared && !shared.crowded) {
     findings.push({
       level: 'info',
       title: `${plural(shared.groups, 'group keeps', 'groups keep')} up to ${shared.shards} shards on one server`,
