@@ -108,7 +108,8 @@ def put_above_quota(life: Life, bucket: Bucket, key: str) -> None:
     response = life.s3(bucket, "put_object", Key=key, Body=entry.body)
     life.must(bucket.site, life.run(bucket, f"bucket quota {bucket.name} --none"), "a quota")
     # A write that frees as many bytes as it takes may pass.
-    replaced = bucket.view().get(key)
+    null = bucket.names.get(Name(key, version_id="null"))
+    replaced = null if null and bucket.versioning == "Suspended" else bucket.view().get(key)
     if response.ok and replaced and len(replaced.body) >= len(entry.body):
         note_write(bucket, key, entry, response)
 
