@@ -181,7 +181,7 @@ class Destruction:
     last_write: int = 0
     # "waiting", "deleting", or "deleted" while keys are replaced.
     stage: str = "waiting"
-    # The writes, and the names outside the model, that were left after the deletion.
+    # The writes, data set versions, and names outside the model that were left after the deletion.
     left: set[Hashable] = field(default_factory=set)
     # Of an erasure that is done: when, and whether the other site has decided about it.
     ended: int = 0
