@@ -93,8 +93,9 @@ def other_store() -> Iterator[OtherStore]:
             )
             store.requests.append(request)
             response = store.quirk(request) or store.usual(request)
-            self.send_response(response.status)
-            for name, value in ({"Content-Length": len(response.body)} | response.headers).items():
+            self.send_response_only(response.status)
+            usual = {"Content-Length": len(response.body), "Date": self.date_time_string()}
+            for name, value in (usual | response.headers).items():
                 self.send_header(name, str(value).encode().decode("latin-1"))
             self.end_headers()
             # A client may have read enough.

@@ -98,6 +98,29 @@ def test_headers_may_have_utf8(s3: Any, bucket: str, old: OtherStore) -> None:
         assert head["Metadata"] == {"by": "=?UTF-8?B?Wm/Dqw==?="}
 
 
+def test_an_object_is_read_after_the_second_of_its_date(
+    s3: Any, bucket: str, old: OtherStore
+) -> None:
+    ages = {"fresh": 0, "next-second": 1, "settled": 2}
+    old.objects = dict.fromkeys(ages, b"1")
+
+    def count_reads(request: Request) -> Response | None:
+        if not request.is_for_bytes:
+            return None
+        reads = sum(it.key == request.key and it.is_for_bytes for it in old.requests)
+        headers = {
+            "Last-Modified": "Sat, 01 Mar 2025 00:00:00 GMT",
+            "Date": f"Sat, 01 Mar 2025 00:00:0{ages[request.key]} GMT",
+            "x-amz-meta-read": str(reads),
+        }
+        return Response(b"1", headers=headers)
+
+    old.quirk = count_reads
+    run_import(*SOURCE, bucket)
+    kept = {key: s3.head_object(Bucket=bucket, Key=key)["Metadata"]["read"] for key in ages}
+    assert kept == {"fresh": "2", "next-second": "2", "settled": "1"}
+
+
 def test_objects_that_keep_failing_are_named_and_the_others_copied(
     s3: Any, bucket: str, old: OtherStore
 ) -> None:

@@ -14,7 +14,7 @@ use s3_endpoint::{ForeignStore, Listing, S3Answer, S3Endpoint, is_addressable};
 use std::ops::Range;
 use std::time::Duration;
 use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use time::format_description::well_known::{Rfc2822, Rfc3339};
 
 pub(crate) struct SourceBucket {
     pub(crate) client: S3Client,
@@ -165,14 +165,19 @@ impl SourceBucket {
             let problem = error.downcast_ref::<FileProblem>();
             problem.is_some_and(|it| it.kind == Kind::Changed)
         };
-        let answer = match self.get(file, &range, coding) {
+        let get = || match self.get(file, &range, coding) {
             Err(error) if coding == Coding::Plain && differs(&error) => {
-                self.get(file, &range, Coding::Gzip)?
+                self.get(file, &range, Coding::Gzip)
             }
-            answer => answer?,
+            answer => answer,
         };
+        let mut answer = get()?;
         let (etag, _) = file.etag_and_date();
         if range.start == 0 {
+            if let Some(wait) = wait_for_next_date(&answer.headers) {
+                std::thread::sleep(wait);
+                answer = get()?;
+            }
             self.left_behind.note(&answer.headers);
         }
         // Under a key of KMS, and for an object in parts, an ETag is no MD5.
@@ -242,6 +247,15 @@ impl SourceBucket {
         let request = request.query(token.map(|token| ("continuation-token", token)).as_slice());
         Listing::parse(&request.persistent().send()?.body)
     }
+}
+
+/// Dates have whole seconds, so an object that is written again in the same second can have other metadata under the same
+/// ETag and date. If this answer may be of that second: how long until an answer is not.
+fn wait_for_next_date(headers: &HeaderMap) -> Option<Duration> {
+    let date = |name| OffsetDateTime::parse(headers.get(name)?.to_str().ok()?, &Rfc2822).ok();
+    let age = Duration::try_from(date("date")? - date("last-modified")?).ok()?;
+    // An answer of the next second may have been begun in this one.
+    Duration::from_secs(1).checked_sub(age)
 }
 
 /// Whether an answer says that it has other bytes than this range of the stored object. Their lengths can be equal.
