@@ -107,6 +107,11 @@ async fn disks_are_added_and_drained_under_load() {
         let removed = Vec::from_iter(removed.filter_map(|line| line.split_whitespace().next()));
         assert_eq!(removed, [first.to_string()], "{listed}");
         cluster.storage[0].kill().unwrap();
+        let config = cluster.folder("storage-0/storage.toml");
+        let config = config.to_str().unwrap();
+        let again = cluster.offline(&["storage", "--config", config, "--admit-disks"]);
+        let message = format!("{:#}", again.unwrap_err());
+        assert!(message.contains("was removed or replaced"), "{message}");
     });
     let client = client_of(&cluster, &cluster.gateway);
     all_before(&client).await;

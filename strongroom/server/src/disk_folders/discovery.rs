@@ -9,9 +9,9 @@
 //! `strongroom dev`.
 
 use crate::disk_folders::configured::ConfiguredFolders;
-use crate::disk_folders::folders::{DiskFolders, ensure_no_shards};
+use crate::disk_folders::folders::{DiskFolders, holds_shards};
 use crate::disk_folders::mounts;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use disk::EngineChoice;
 use host::files;
 use messages::UpkeepService;
@@ -136,13 +136,32 @@ pub(crate) async fn admit_empty_folders(
         if owner.owns_disk(&table, disk) {
             continue;
         }
-        ensure_no_shards(folder).with_context(context)?;
+        let is_gone = || {
+            anyhow!(
+                "{} holds {disk}, which is not in the cluster. If that disk was removed or replaced, take the folder \
+                 out of `disks`",
+                folder.display()
+            )
+        };
+        if holds_shards(folder).with_context(context)? {
+            // Shards are never older than their groups. A new cluster must not begin over the data of the old one.
+            ensure!(
+                !table.groups.is_empty(),
+                "{}: it holds shards, and the metadata knows of none: metadata-0 is missing or was replaced; bring it \
+                 back",
+                context()
+            );
+            return Err(is_gone());
+        }
         let new = Disk {
             id: disk,
             node: owner.node,
             class: configured.class_of(folder),
         };
-        upkeep.admit_disk(new).await.with_context(context)?;
+        match upkeep.admit_disk(new).await {
+            Err(MetadataError::Malformed(_)) => return Err(is_gone()),
+            admitted => admitted.with_context(context)?,
+        }
         let note = describe_new_disk(folder, disk)
             .await
             .with_context(context)?;

@@ -181,18 +181,14 @@ pub(crate) fn ensure_empty(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a folder that holds shards. Shards are never older than their groups: if there are shards and no groups, the
-/// metadata was lost, and a new cluster must not begin over the data of the old one.
-pub(crate) fn ensure_no_shards(folder: &Path) -> Result<()> {
+/// Whether a folder has a volume.
+pub(crate) fn holds_shards(folder: &Path) -> Result<bool> {
     for entry in fs::read_dir(folder)? {
         if VolumeId::of_file(&entry?.file_name().to_string_lossy()).is_some() {
-            bail!(
-                "it holds shards, and the metadata knows of none: metadata-0 is missing or was \
-                 replaced; bring it back"
-            );
+            return Ok(true);
         }
     }
-    Ok(())
+    Ok(false)
 }
 
 #[cfg(test)]
