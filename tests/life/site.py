@@ -106,6 +106,8 @@ class Site:
         self.machines: tuple[str, ...] = MACHINES
         # A letter for each machine. Those without one stand in no named rack.
         self.racks = ""
+        # The disk that was removed from the cluster, and so from its file.
+        self.removed = ""
         # The second byte of each machine's address.
         self.subnets = Counter[str]()
         self.ca = f"{name}/operator/ca.pem"
@@ -146,7 +148,8 @@ class Site:
             lines += [f'{verb} = "sh {SERVICE} {verb} {self.folder}/{{server}} {{role}}"']
         for at, machine in enumerate(self.machines):
             roles = [it.split("/")[1] for it in self.servers if it.startswith(machine)]
-            disks = [str(self.folder / disk) for disk in self.disks if disk.startswith(machine)]
+            own = (it for it in self.disks if it.startswith(machine) and it != self.removed)
+            disks = [str(self.folder / disk) for disk in own]
             lines += [f"[servers.{machine}]", f"roles = {json.dumps(roles)}"]
             lines += [f'{key} = "{self.address(machine)}"' for key in ("host", "listen")]
             lines += [f"disks = {json.dumps(disks)}"]

@@ -84,7 +84,8 @@ def finish_drain(life: Life, name: str) -> None:
             raise Refused
         life.end(Promise.ENDS, "a drain ends", f"{site.run(line).text} {status}", name)
     life.record(f"{name}: strongroom {line}")
-    hall.is_draining = False
+    hall.is_draining, site.removed = False, hall.drained
+    site.describe()
 
 
 @step("drains", 1, lambda life: each(life.working(), ("rebalance start", "rebalance stop")))
