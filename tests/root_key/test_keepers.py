@@ -161,9 +161,10 @@ def test_vault_token_is_renewed(home, tmp_path):
         for options, warning in [
             ({"type": "batch"}, "is not renewable"),
             ({"num_uses": 9}, "has a limit of uses"),
-            ({"explicit_max_ttl": "1h"}, "warns about its token"),
+            # Vault counts whole seconds, so only the second renewal is sure to exceed the limit.
+            ({"explicit_max_ttl": "30s"}, "warns about its token"),
         ]:
-            token.write_text(new_token(ttl="1h", **options))
+            token.write_text(new_token(ttl="30s", **options))
             wait_for(warning)
 
 
