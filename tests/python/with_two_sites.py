@@ -78,10 +78,10 @@ def chance():
 
 def with_kills(hall, line, victims, chance, look=lambda: None):
     """Runs a command until it succeeds. Kills it or a cluster, at moments that get later."""
-    for kills in range(25):
+    for kills in range(28):
         command = hall.begin(line)
         try:
-            out, said = command.communicate(timeout=chance.uniform(0.3, 1) * 0.3 * 1.4**kills)
+            out, said = command.communicate(timeout=chance.uniform(0.3, 1) * 0.1 * 1.4**kills)
             assert command.returncode == 0 or "imported before" in said, out + said
             assert kills >= 2, "it was too quick to be interrupted"
             return
