@@ -242,7 +242,7 @@ def check(life: Life, name: str) -> None:
 
 def check_jobs(life: Life, name: str) -> None:
     """At a site without a fault, every server's jobs are known, and none of them fails."""
-    site = life.sites[name]
+    site, failed = life.sites[name], ("retrying", "failing")
 
     def are_fine() -> bool:
         answer = site.ask("jobs --json")
@@ -250,9 +250,16 @@ def check_jobs(life: Life, name: str) -> None:
             # An earlier build.
             return "unrecognized subcommand" in answer.text
         lists = [server["jobs"] for server in answer.json()]
-        return all(jobs and all(job["state"] != "retrying" for job in jobs) for jobs in lists)
+        return all(jobs and all(job["state"] not in failed for job in jobs) for jobs in lists)
 
-    if not life.halls[name].troubles and not until(are_fine, pause=2):
+    def awaits_backup() -> bool:
+        jobs = (job for server in site.ask("jobs --json").json() for job in server["jobs"] or ())
+        return {job["name"] for job in jobs if job["state"] in failed} == {"backups"}
+
+    if life.halls[name].troubles or until(are_fine, pause=2):
+        return
+    # A scheduled backup that has failed is tried again after ten minutes.
+    if not (awaits_backup() and until(are_fine, 600, pause=5)):
         life.end(Promise.ENDS, "no job fails at a mended site", site.run("jobs").text, name)
 
 
