@@ -276,6 +276,8 @@ class Hall(Holdings):
     recovery_keys: int = 1
     reclaims: bool = True
     is_recoding: bool = False
+    # Added time ends the lease under which a gateway writes, so its next shards may be orphans.
+    has_added_time: bool = False
     # The one disk that is drained, or was removed afterwards.
     drained: str = ""
     is_draining: bool = False

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from ..findings import Promise
 from ..life import Life
 from ..model import Bucket, Trouble
-from ..site import MACHINES, PATIENCE, until
+from ..site import MACHINES, PATIENCE, Answer, until
 from .faults import break_, deploy, may_break, must_tolerate
 from .table import Refused, accepted, each, step
 
@@ -232,12 +232,28 @@ def check(life: Life, name: str) -> None:
     """A good site lacks no shard."""
     life.await_good(name)
     site = life.sites[name]
-    if not life.halls[name].troubles and not until(lambda: site.ask("check --deep").ok, pause=3):
+
+    def is_clean() -> bool:
+        answer = site.ask("check --deep --json")
+        if life.halls[name].has_added_time and has_only_orphans(answer):
+            # Each disk would remove them within an hour.
+            site.run("check --repair")
+        return answer.ok
+
+    if not life.halls[name].troubles and not until(is_clean, pause=3):
         life.end(
             Promise.TRUE, "good means that no shard is missing", site.run("check --deep").text, name
         )
     life.must(name, site.run("metadata audit"), "`metadata audit`")
     check_jobs(life, name)
+
+
+def has_only_orphans(check: Answer) -> bool:
+    if check.ok or not check.out:
+        return False
+    disks = check.json()["outcome"]["disks"]
+    kinds = ("away", "missing", "repairing", "extra", "stray", "corrupt")
+    return {kind for disk in disks for kind in kinds if disk.get(kind)} == {"extra"}
 
 
 def check_jobs(life: Life, name: str) -> None:
