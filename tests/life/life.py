@@ -86,6 +86,10 @@ class Life:
 
         def is_good() -> bool:
             status.update(site.status())
+            # The warning about groups that have yet to spread leads an operator there.
+            asks = "rebalance status" in status.get("verdict", {}).get("text", "")
+            if asks and "stopped until" in site.ask("rebalance status").text:
+                site.run("rebalance start")
             disks = status.get("disks", ())
             is_final = not any(disk.get("uncompared") for disk in disks)
             return is_final and status.get("verdict", {}).get("level") == "good"
