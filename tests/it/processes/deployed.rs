@@ -168,9 +168,6 @@ fn a_file_makes_a_cluster_and_changes_it() {
         hall.run(&["deploy", "apply", &file]);
         hall.run(&["deploy", "plan", &file]) == "the cluster is as the file says\n"
     });
-    // A gateway's table of disks may be a second old.
-    let lag = std::time::Duration::from_secs(5);
-    wait_until("the disk of b is not listed", lag, || hall.is_whole());
     let status = hall.run(&["status"]);
     assert!(status.contains("\nspinning 3 disks at 2+1: "), "{status}");
     let servers = hall.run(&["server", "ls"]);

@@ -190,15 +190,8 @@ impl Report {
         status.health = health;
         status.all_disks = others;
         if let Some(table) = &table {
-            for report in status
-                .disks
-                .iter_mut()
-                .chain(status.all_disks.iter_mut().flatten())
-            {
-                let listed = table
-                    .disks
-                    .binary_search_by_key(&report.disk, |disk| disk.id);
-                report.removed = listed.is_err();
+            for reports in std::iter::once(&mut status.disks).chain(&mut status.all_disks) {
+                mark_removed(reports, table);
             }
         }
         if let Some(keeper) = &sources.keeper {
@@ -319,6 +312,18 @@ fn ensure_member(node: &RaftNode) -> Result<()> {
         "the metadata servers have no leader"
     );
     Ok(())
+}
+
+/// Marks the disks that are not in `table`, and drops those that no server has open. The reports follow a table that
+/// may be a second older, and a disk that has just left is not missing.
+fn mark_removed(reports: &mut Vec<DiskReport>, table: &GroupTable) {
+    reports.retain_mut(|report| {
+        let listed = table
+            .disks
+            .binary_search_by_key(&report.disk, |disk| disk.id);
+        report.removed = listed.is_err();
+        !(report.removed && matches!(report.state, DiskState::Absent(_)))
+    });
 }
 
 impl DiskSources {
