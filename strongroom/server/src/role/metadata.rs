@@ -43,11 +43,15 @@ use rpc::{AddressBook, FallbackAddresses};
 use std::borrow::Borrow;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use types::HostAddress;
 use types::cluster_settings::Setting;
 
 /// How often a new server looks whether it is a member.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long, and how often, a reverted server tries to start again.
+const RESTART_PATIENCE: Duration = Duration::from_secs(30);
+const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args)]
 // The options of the commands below `metadata` already have this name.
@@ -392,13 +396,39 @@ async fn serve(options: Options) -> Result<()> {
         MetadataSettings::read(options.config.as_deref(), options.keys.clone())
             .context("reading the configuration")
     };
-    let mut config = read()?;
+    let config = read()?;
     // Before anything is counted: counters that exist earlier are never shown.
     let metrics = MetricsRecorder::install();
-    while serve_once(config, metrics.clone(), &mut stop).await? == Ending::Reverted {
-        config = read()?;
+    let mut ending = serve_once(start(config), metrics.clone(), &mut stop).await?;
+    while ending == Ending::Reverted {
+        ending = serve_once(start_again(read), metrics.clone(), &mut stop).await?;
     }
     Ok(())
+}
+
+/// A server, and the addresses for its admin API and its health.
+type Started = (RunningMetadataServer, HostAddress, Option<HostAddress>);
+
+async fn start(config: MetadataSettings) -> Result<Started> {
+    let (admin, health) = (config.admin.clone(), config.health.clone());
+    let running = RunningMetadataServer::start(config, SharedProcess::default()).await;
+    Ok((
+        running.context("starting the metadata server")?,
+        admin,
+        health,
+    ))
+}
+
+/// The last tasks of the stopped server keep its folders locked until they end.
+async fn start_again(read: impl Fn() -> Result<MetadataSettings>) -> Result<Started> {
+    let deadline = Instant::now() + RESTART_PATIENCE;
+    loop {
+        match start(read()?).await {
+            Err(error) if Instant::now() < deadline => tracing::warn!("{error:#}; trying again"),
+            ended => return ended,
+        }
+        tokio::time::sleep(RESTART_INTERVAL).await;
+    }
 }
 
 #[derive(PartialEq, Eq)]
@@ -408,15 +438,12 @@ enum Ending {
 }
 
 async fn serve_once(
-    config: MetadataSettings,
+    starting: impl Future<Output = Result<Started>>,
     metrics: MetricsRecorder,
     stop: &mut ShutdownSignal,
 ) -> Result<Ending> {
-    let (admin, health) = (config.admin.clone(), config.health.clone());
-    let running = tokio::select! {
-        started = RunningMetadataServer::start(config, SharedProcess::default()) => {
-            started.context("starting the metadata server")?
-        }
+    let (running, admin, health) = tokio::select! {
+        started = starting => started?,
         () = stop.received() => return Ok(Ending::Stopped),
     };
     let drain = DrainSignal::default();
