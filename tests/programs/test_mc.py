@@ -1,6 +1,8 @@
 """mc, MinIO's client, which administrators use with any S3."""
 
 import json
+import os
+import time
 
 import pytest
 import urllib3
@@ -26,6 +28,10 @@ def test_files(mc, reference, name, tmp_path):
     (up / "deep").mkdir(parents=True)
     (up / "a b.txt").write_text("small")
     (up / "deep/large").write_bytes(bytes(range(256)) * (80 << 10))
+    # `diff` reports a file that is newer than its object, whose date is rounded down to seconds.
+    earlier = time.time() - 60
+    for file in up.rglob("*"):
+        os.utime(file, (earlier, earlier))
     room = f"room/{name}"
     mc("mb", room)
     mc("cp", up / "a b.txt", f"{room}/one")
