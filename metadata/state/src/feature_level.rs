@@ -74,7 +74,7 @@ use crate::store::txn::Rows;
 use crate::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
 
 /// The highest level that this build knows.
-pub const KNOWN: u32 = 10;
+pub const KNOWN: u32 = 11;
 /// The level of a state that has no level row.
 pub const FIRST: u32 = 1;
 

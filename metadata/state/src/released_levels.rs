@@ -10,11 +10,11 @@ use std::fs;
 use std::path::Path;
 
 const LIST: &str = include_str!("../feature_levels.txt");
-/// The highest level of a released version, 0.4.0. Nothing is added to it: new commands, effects and rows belong to the
+/// The highest level of a released version, 0.5.0. Nothing is added to it: new commands, effects and rows belong to the
 /// next level.
-const RELEASED: u32 = 9;
+const RELEASED: u32 = 10;
 /// How many lines of the list have a released level. It changes only together with [`RELEASED`].
-const RELEASED_LINES: usize = 421;
+const RELEASED_LINES: usize = 443;
 
 /// Every command, table and feature in the sources is in the list, and the list has nothing else.
 #[test]
@@ -54,6 +54,7 @@ fn released_levels_are_frozen() {
     assert_eq!(borrowed, [8; 5]);
     assert_eq!(feature_level::EXACT_ERASURES, 9);
     assert_eq!(feature_level::TAKEDOWN_LISTS, 10);
+    assert_eq!(feature_level::EVEN_SHARDS, 10);
 }
 
 fn listed() -> impl Iterator<Item = (u32, &'static str)> {
