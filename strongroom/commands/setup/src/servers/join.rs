@@ -93,7 +93,7 @@ pub struct Options {
         requires = "s3_cert"
     )]
     s3_key: Option<PathBuf>,
-    /// For a metadata server: take over the settings of the one that leads, such as those of backups and the audit
+    /// For a metadata server: take over all settings of the one that leads, such as those of the audit [default: only backup_s3]
     #[arg(long)]
     copy_settings: bool,
 }
@@ -284,7 +284,7 @@ fn metadata_settings(
     home: &ServerFolder,
     keys: &ServerKeys,
 ) -> Result<MetadataArgs> {
-    let own = MetadataArgs::from_settings(keys.settings);
+    let mut own = MetadataArgs::from_settings(keys.settings);
     let shared = match keys.shared_settings.is_empty() {
         true => Err(anyhow::anyhow!(
             "the leader runs an earlier build, which does not tell them"
@@ -292,18 +292,26 @@ fn metadata_settings(
         false => SharedSettings::parse(&keys.shared_settings),
     };
     match (shared, options.copy_settings) {
-        (Ok(shared), true) => return Ok(shared.install(home)?.or(own)),
-        (Ok(SharedSettings { keys, .. }), false)
-            if keys.audit == Some(true) || keys.backup_s3.is_some() =>
-        {
-            eprintln!(
-                "note: the leader has `audit` or `backup_s3` set, and this server has not: set the same in its configuration"
-            )
+        (Ok(shared), true) => own = shared.install(home)?.or(own),
+        (Ok(SharedSettings { keys, .. }), false) => {
+            if keys.audit == Some(true) {
+                eprintln!(
+                    "note: the leader has `audit` set, and this server has not: set the same in its configuration"
+                );
+            }
+            // Where a variable sets it, as in a container, a line in the file would outlive the variable.
+            if std::env::var_os("STRONGROOM_BACKUP_S3").is_none() {
+                own.backup_s3 = keys.backup_s3;
+            }
         }
-        (Err(error), true) => {
-            eprintln!("note: copy the settings of backups and the audit by hand: {error:#}")
+        (Err(error), _) => {
+            eprintln!("note: copy the settings of backups and the audit by hand: {error:#}");
         }
-        (_, false) => {}
+    }
+    if let Some(place) = &own.backup_s3 {
+        eprintln!(
+            "note: like the leader, this server copies its backups to {place}. It needs the same AWS settings"
+        );
     }
     Ok(own)
 }
