@@ -179,6 +179,12 @@ pub struct RecoveryStatus {
     /// The copy on the data disks. `None` below the feature level for it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub disk_copy: Option<DiskCopyStatus>,
+    /// The cluster has no recovery key, and is not one of `strongroom dev`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacks_key: bool,
+    /// The destruction that waits for a new recovery key.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub waiting_destruction: Option<u64>,
 }
 
 /// How far the giving up of lost objects has come.

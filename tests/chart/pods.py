@@ -228,9 +228,10 @@ class Cluster:
         hosts.write_text("".join(f"{pod.node} {pod.host()}\n" for pod in self.pods))
         hosts.chmod(0o644)
         first, *others = self.pods
-        self.run("init", "--profile", "4+2")
+        recovery_key = self.run("init", "--profile", "4+2", "--recovery-key", "-")
         first.serve()
         wait_until("the first server is ready", first.ready)
+        self.run("recovery", "confirm", "--recovery-key", "-", text=recovery_key)
 
         tokens = {pod.name: self.run("token", "create", "--role", pod.role) for pod in others}
         self.release.put("secrets", "strongroom-tokens", tokens)

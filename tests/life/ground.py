@@ -72,8 +72,8 @@ def _furnish(site: Site) -> None:
         with open("credentials", "a") as file:
             file.write(key.replace(f"[{user}]", f"[{site.name}-{person}]") + "\n")
     _must(site.run(f"kms-key add {NAMED_KEY}"))
-    _must(site.run(f"recovery new-key --out {site.name}/recovery-0.key"))
-    _must(site.run(f"recovery confirm --recovery-key {site.name}/recovery-0.key"))
+    (first_key,) = (site.folder / "operator").glob("recovery-*.key")
+    shutil.copy(first_key, f"{site.name}/recovery-0.key")
     Path(f"{site.name}.json").write_text(_must(site.run("site show")).out)
     assert site.s3("steward0").call("create_bucket", 60, Bucket=PROBES).ok
     _add_role(site)

@@ -55,7 +55,10 @@ def home(tmp_path):
     """The folder of a stopped metadata server."""
     home = tmp_path / "metadata"
     ports = (f"127.0.0.1:{free_port()}" for _ in range(2))
-    made = strongroom("init", "--data", home, "--listen", next(ports), "--admin", next(ports))
+    addresses = ["--listen", next(ports), "--admin", next(ports)]
+    made = strongroom(
+        "init", "--data", home, *addresses, "--recovery-key", tmp_path / "recovery.key"
+    )
     assert made.returncode == 0, made.stderr
     return home
 

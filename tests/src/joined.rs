@@ -51,6 +51,7 @@ pub struct Joined {
     disks: usize,
     /// Further lines of each gateway's configuration.
     gateway_keys: Vec<String>,
+    without_recovery_key: bool,
 }
 
 /// The environment of a cluster's metadata servers.
@@ -83,6 +84,13 @@ impl Joined {
             data,
             parity,
         )
+    }
+
+    /// A small cluster that has no recovery key, like one that was upgraded.
+    pub fn start_without_recovery_key(name: &str) -> Result<Self> {
+        let mut cluster = Self::begin(place::program()?, name, Machines::default())?;
+        cluster.without_recovery_key = true;
+        cluster.complete(1, 2, "1+1")
     }
 
     /// From now on, commands and joining servers use this program.
@@ -177,6 +185,7 @@ impl Joined {
             logs: Vec::new(),
             disks: 1,
             gateway_keys: Vec::new(),
+            without_recovery_key: false,
         })
     }
 
@@ -198,7 +207,7 @@ impl Joined {
         let home = self.first.clone();
         let listen = self.listen()?;
         let data = text(&home);
-        let arguments = [
+        let mut arguments = vec![
             "init",
             "--data",
             &data,
@@ -209,6 +218,15 @@ impl Joined {
             "--profile",
             profile,
         ];
+        // Earlier builds make no recovery key.
+        let key = text(&self.first_recovery_key());
+        let help = place::run(&self.program, &["init", "--help"])?.stdout;
+        if String::from_utf8_lossy(&help).contains("--recovery-key") {
+            arguments.extend(match self.without_recovery_key {
+                true => vec!["--recovery-key-later"],
+                false => vec!["--recovery-key", &key],
+            });
+        }
         // The first server listens there when it creates the cluster.
         match self.wires.as_ref().filter(|_| self.machines.apart) {
             None => drop(place::run(&self.program, &arguments)?),
@@ -481,6 +499,11 @@ impl Joined {
         let file = self.folder.join(server).join(format!("{role}.toml"));
         let text = fs::read_to_string(&file)?;
         Ok(fs::write(file, format!("{line}\n{text}"))?)
+    }
+
+    /// The file of the recovery key that `init` has made.
+    pub fn first_recovery_key(&self) -> PathBuf {
+        self.folder.join("first-recovery.key")
     }
 
     /// A folder inside the cluster's folder.

@@ -37,8 +37,8 @@ macro_rules! settings {
     };
 }
 
-// Name, feature level, values, default, which value is stricter, meaning. The log decides by this table, so a released
-// line never changes.
+// Name, feature level, values, default, which value is stricter, meaning. The log decides by this table, so in a
+// released line only the default and the meaning may change.
 settings! {
     AUDIT: "audit", 8, Switch, Some(Flag(false)), Higher, "record every access before it is answered";
     AUDIT_DAYS: "audit_days", 8, RangeOrNever(MIN_AUDIT_DAYS, 36_500), Some(Never), Higher, "days after which audit records are removed";
@@ -50,7 +50,7 @@ settings! {
     PROFILE: "profile", 8, Coding, None, Neither, "how new buckets are coded";
     HEAL_AFTER: "heal_after_seconds", 8, RangeOrNever(1, YEAR_SECONDS), Some(Number(900)), Neither, "how long a disk may be offline before others rebuild it";
     ADMIT_EMPTY_DISKS: "admit_empty_disks", 8, Switch, Some(Flag(false)), Neither, "storage servers admit an empty disk in one of their folders by themselves";
-    METADATA_ON_DISKS: "metadata_on_disks", 9, Switch, Some(Flag(false)), Higher, "keep a copy of the metadata on the data disks, for the recovery key";
+    METADATA_ON_DISKS: "metadata_on_disks", 9, Switch, Some(Flag(true)), Higher, "keep a copy of the metadata on the data disks, for the recovery key";
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

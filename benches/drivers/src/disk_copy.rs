@@ -136,9 +136,6 @@ impl<'p> Setup<'p> {
             ..Layout::default()
         };
         let cluster = Joined::start_laid_out(programs.strongroom.clone(), name, layout)?;
-        let key = cluster.folder("recovery.key").display().to_string();
-        cluster.offline(&["recovery", "new-key", "--out", &key])?;
-        cluster.command(&["recovery", "confirm", "--recovery-key", &key])?;
         let set = ["settings", "set", "metadata_on_disks", value];
         cluster.command(&set)?;
         if copy == DiskCopy::Off {

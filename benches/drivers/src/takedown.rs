@@ -109,6 +109,14 @@ fn take_down(report: &mut Report, hall: &Hall, file: &str, records: u64) -> Resu
     while let stage = newest()?
         && stage["ended"].is_null()
     {
+        if stage["stage"] == "WaitingForRecoveryKey" {
+            let file = hall
+                .cluster
+                .folder(&format!("recovery-{}.key", stage["number"]));
+            let file = file.display().to_string();
+            hall.cluster
+                .command(&["recovery", "new-key", "--out", &file])?;
+        }
         // An old key lasts six hours.
         if stage["stage"]["Replacing"].is_object() && stage["progress"].is_null() {
             let number = ask("metadata time add 7h --reason wait --json")?["number"].to_string();

@@ -25,6 +25,8 @@ fn messages_about_recovery_stay_the_same() {
         deletions_held: true,
         owner_only_buckets: 0,
         replacements_left: None,
+        lacks_key: false,
+        waiting_destruction: None,
         versions_left: None,
         disk_copy: None,
         keys: KeptKeys {

@@ -8,6 +8,7 @@
 //!
 //! `replication/` adds the services that carry buckets to other sites. `haproxy` writes the configuration of a load balancer.
 //! `whereabouts` and `moves` follow servers to new addresses. `first_start` sets up root keys and copies of backups.
+//! `restorable` guards the disks of a lost cluster, and waits for the copy of the metadata.
 //! `take_back` replaces the servers of reinstalled machines. `restore` brings the cluster of a file back after its
 //! metadata servers were lost. `upgrade` is `strongroom upgrade`, which restarts the servers of a file in turn.
 
@@ -32,6 +33,7 @@ mod plan;
 mod proxy_lines;
 mod remote;
 mod replication;
+mod restorable;
 mod restore;
 mod settings;
 mod state;
@@ -165,6 +167,7 @@ pub fn run(options: Options) -> Result<()> {
             force,
         } => {
             let wanted = read_with_files(&file)?;
+            restorable::refuse_used_disks(&wanted, target)?;
             certificates::reissue_for_operator(&wanted, target)?;
             let moves = moves::of_metadata_servers(&wanted, target)?;
             warn(&moves.notes);
@@ -187,7 +190,9 @@ pub fn run(options: Options) -> Result<()> {
             perform::perform(&plan.steps, target, "apply the file again")?;
             health::wait(target, Duration::from_secs(60 * minutes))?;
             warn(&plan.notes);
-            let warnings = recovery_warnings(target, false)?;
+            let key = restorable::await_copy(target, Duration::from_secs(60 * minutes))?;
+            let mut warnings = recovery_warnings(target, false)?;
+            warnings.extend(key);
             warn(&warnings);
             match target.json {
                 true => write_json(
@@ -218,13 +223,17 @@ fn recovery_warnings(target: &Cluster, replaces_ring_key: bool) -> Result<Vec<St
     }
     let status = target.ask(recovery_commands::recovery::ask_status)?;
     let warnings = status.iter().flat_map(cluster_status::recovery::warnings);
+    let missing = status
+        .as_ref()
+        .and_then(cluster_status::recovery::missing_key);
+    let warnings = missing.into_iter().chain(warnings);
     let mut warnings: Vec<String> = warnings.map(|warning| warning.to_string()).collect();
     if replaces_ring_key
         && status.is_none_or(|status| status.keys.key_files != KeyFilesState::NotNeeded)
     {
         warnings.push(
             "A metadata server leaves, so the key files that are kept for a restore will open no later backup. Copy and \
-             confirm them again afterwards, or keep a recovery key instead: strongroom recovery new-key --out FILE"
+             confirm them again afterwards, or keep a recovery key instead: strongroom recovery new-key"
                 .to_owned(),
         );
     }

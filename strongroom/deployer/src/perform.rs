@@ -84,6 +84,7 @@ pub(super) fn do_step(
             origin,
             ..
         } => fetch_operator(shell, print, admin, *origin, target),
+        Action::FirstRecoveryKey => recovery_commands::recovery::make_first_key(target),
         Action::MayStop { node, patience } => {
             may_stop::insist(target, &[*node], InMaintenance::Running, *patience)
         }

@@ -14,12 +14,14 @@
 mod first_server;
 mod newest_state;
 mod outcome;
+mod own_key;
 
 use super::data_disks::DataDisks;
 use super::description::ClusterDescription;
 use super::remote::{Server, on_each, reach};
 use super::{perform, plan, state, take_back, warn};
 use anyhow::{Context, Result, bail, ensure};
+use cli::attention_if;
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use first_server::{Transfer, make_first, set_aside, start_first};
@@ -31,7 +33,9 @@ use messages::AdminService;
 use messages::admin::ServerRole::{self, Gateway, Metadata, Storage};
 use metadata::{AccessList, ArchivedGroupTable, OpenAccessListError};
 use newest_state::{CopyOptions, Remains};
+use own_key::OwnKeys;
 use recovery_commands::backup::kept_keys::{KeptKeys, KeptKeysArgs};
+use recovery_commands::backup::key_folder::KeyFolder;
 use recovery_commands::backup::shard_check::ShardCheck;
 use recovery_commands::backup::source::{BackupSource, OpenedBackup};
 use recovery_commands::backup::survivor::Survivor;
@@ -47,7 +51,10 @@ use types::ClusterId;
 const AGAIN: &str = "run the same command again";
 
 #[derive(clap::Args)]
-#[command(mut_group("kept", |group| group.required(true)))]
+#[command(mut_arg("recovery_key", |flag| flag.help(
+    "The file with the recovery key, or files with enough shares of it; `-` asks for them [default: the keys beside the \
+     connection file]"
+)))]
 pub(super) struct Options {
     /// The file that describes the cluster, in TOML
     pub(super) file: PathBuf,
@@ -135,9 +142,13 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Clust
         unreached.join(", ")
     );
     let found = disks.0.iter().map(|found| found.stamp.disk).collect();
-    outcome::await_and_report(target, &found, Duration::from_secs(60 * options.minutes))?;
+    let timeout = Duration::from_secs(60 * options.minutes);
+    let is_readable = outcome::await_and_report(target, &found, timeout)?;
     warn(&super::recovery_warnings(target, false)?);
-    Ok(())
+    attention_if(
+        !is_readable,
+        "the cluster is restored, but some objects cannot be read",
+    )
 }
 
 /// Makes the first metadata server, or only rehearses it in a dry run. Returns the disks of the cluster, and whether
@@ -161,7 +172,7 @@ fn restore_first<'a>(
     if let Origin::Backup(source) = origin {
         source.ensure_unambiguous()?;
     }
-    let kept = block_on(options.kept.read_required())?;
+    let named = block_on(options.kept.read())?;
     let survivor = match origin {
         Origin::Remains(Some(folder)) => Some(block_on(Survivor::open(folder))?),
         _ => None,
@@ -189,6 +200,21 @@ fn restore_first<'a>(
         );
     }
     let folder = operator_folder(target)?;
+    let own_keys = || OwnKeys::read(&KeyFolder::of(target)?);
+    let authority = match origin {
+        Origin::Backup(_) => None,
+        Origin::Remains(_) => kept_authority(options, target, survivor.as_ref(), named.as_ref())?,
+    };
+    let kept = match (named, origin) {
+        (Some(named), _) => named,
+        (None, Origin::Backup(source)) => own_keys()?.for_backup(source),
+        (None, Origin::Remains(_)) => own_keys()?.for_copy(
+            cluster,
+            &disks,
+            authority.as_deref(),
+            options.copy.incarnation,
+        ),
+    };
     let backup = match origin {
         Origin::Backup(source) => {
             if disks.with_copies().iter().any(|it| !it.files.is_empty()) {
@@ -205,7 +231,7 @@ fn restore_first<'a>(
                 tables: &tables,
                 survivor: survivor.as_ref(),
                 kept: &kept,
-                authority: kept_authority(options, target, survivor.as_ref(), &kept)?,
+                authority,
                 options: &options.copy,
             };
             let backup = block_on(remains.newest_state(&folder))?;
@@ -230,6 +256,10 @@ fn restore_first<'a>(
         let store = block_on(rehearse::restore_into(&backup, tables, scratch.path()))?;
         let check = ShardCheck::of(&store, disks.inventories(&storage)?)?;
         write_line(&check.text("shards   "))?;
+        attention_if(
+            !check.is_clean(),
+            "nothing was changed; some objects could not be read after this restore",
+        )?;
         return Ok((disks, true));
     }
     let transfer = Transfer::of(&backup, &kept, &tables)?;
@@ -283,12 +313,12 @@ fn kept_authority(
     options: &Options,
     target: &Cluster,
     survivor: Option<&Survivor>,
-    kept: &KeptKeys,
+    kept: Option<&KeptKeys>,
 ) -> Result<Option<String>> {
     let ca = match (kept, survivor) {
         _ if options.copy.authority.is_some() => return Ok(options.copy.authority.clone()),
         _ if target.file().exists() => target.connection_file()?.ca,
-        (KeptKeys::KeyFiles { folder, .. }, _) => folder.ca(),
+        (Some(KeptKeys::KeyFiles { folder, .. }), _) => folder.ca(),
         (_, Some(survivor)) => survivor.ca(),
         _ => return Ok(None),
     };
@@ -404,10 +434,9 @@ fn group_tables(
 
 /// The folder of the operator's profile.
 fn operator_folder(target: &Cluster) -> Result<PathBuf> {
-    let profile = std::path::absolute(target.file())?;
-    let folder = profile.parent().unwrap_or(Path::new("/"));
-    files::make_folder(folder)?;
-    Ok(folder.to_owned())
+    let folder = KeyFolder::of(target)?.path().to_owned();
+    files::make_folder(&folder)?;
+    Ok(folder)
 }
 
 fn point(server: Server<'_>, metadata: &str) -> Result<()> {

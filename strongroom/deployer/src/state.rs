@@ -41,6 +41,7 @@ pub(super) struct ClusterState {
     pub(super) profile: Option<Profile>,
     /// `None`: there is no cluster yet.
     pub(super) settings: Option<SettingsReport>,
+    pub(super) lacks_recovery_key: bool,
     /// The admin addresses in the operator's profile.
     pub(super) admin: Vec<HostAddress>,
     /// Machines whose gateway shows another certificate than the file names.
@@ -142,6 +143,7 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         };
         Ok((all, members, slots, settings))
     })?;
+    let recovery = target.ask(recovery_commands::recovery::ask_status)?;
     let status = target.status().ok();
     let reports = || status.iter().flat_map(|status| &status.disks);
     let folders = reports().filter_map(|disk| Some((disk.disk, disk.folder.clone()?)));
@@ -167,6 +169,7 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         learners: learners.map(|member| member.node).collect(),
         admin: target.connection_file()?.admin,
         settings: Some(settings),
+        lacks_recovery_key: recovery.is_some_and(|it| it.lacks_key),
         space: space.collect(),
         shared_devices: status.iter().flat_map(|it| it.shared_devices()).collect(),
         removed: removed.collect(),

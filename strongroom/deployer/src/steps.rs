@@ -39,6 +39,8 @@ pub(super) enum Action {
         admin: HostAddress,
         origin: ClusterOrigin,
     },
+    /// Makes a recovery key in the operator's folder, unless the cluster has one by then.
+    FirstRecoveryKey,
     /// Waits, for so long at most, until a server may stop.
     MayStop { node: NodeId, patience: Duration },
     /// Waits until the server with this admin address is ready.
@@ -172,6 +174,7 @@ impl fmt::Display for Step {
                     "here: save these files, and let `ca` and `operator` in profile.toml name them"
                 )
             }
+            Action::FirstRecoveryKey => write!(f, "here: {}", cluster_status::recovery::NEW_KEY),
             Action::MayStop { node, .. } => {
                 write!(f, "here: strongroom server may-stop {}", node.number())
             }

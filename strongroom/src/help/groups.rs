@@ -97,7 +97,7 @@ pub(super) const GROUPS: &[Group] = &[
                 "backup before-upgrade",
                 "rehearse --backup s3://backups/site-1 --recovery-key recovery.key",
             ]),
-            ("recovery", &["new-key --out recovery.key", "confirm --recovery-key recovery.key", "status"]),
+            ("recovery", &["status", "new-key", "new-key --out /media/safe/recovery.key"]),
             ("unreadable", &["ls"]),
         ],
     },
@@ -114,7 +114,7 @@ pub(super) const GROUPS: &[Group] = &[
     Group {
         heading: "Servers by hand, without `deploy`",
         commands: &[
-            ("init", &["--data /var/lib/strongroom/metadata --listen 10.0.0.1:9011 --admin 10.0.0.1:9001"]),
+            ("init", &["--data /var/lib/strongroom/metadata --listen 10.0.0.1:9011 --recovery-key /media/safe/recovery.key"]),
             ("token", &["create --role gateway --out token"]),
             ("join", &["--token @token --data /var/lib/strongroom/gateway --s3 10.0.0.9:9000 --admin 10.0.0.9:9001"]),
             ("storage", &["--config /var/lib/strongroom/storage/storage.toml"]),

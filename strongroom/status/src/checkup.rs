@@ -1,7 +1,7 @@
 //! What the leader's checkup means, in words. The verdict, the lines of a status and the console's warnings all come from
 //! [`findings`].
 
-use super::recovery::RecoveryWarning;
+use super::recovery::{self, RecoveryWarning};
 use super::status::ClusterStatus;
 use messages::checkup::{
     Checkup, Flapping, FlappingRemedy, GatewayCheck, GatewayState, Part, ReplicaCheck,
@@ -55,7 +55,7 @@ impl Finding {
     }
 }
 
-/// The worst first. Empty if a server of an earlier build answers or leads, since those make no checkup.
+/// The worst first. Servers of earlier builds make no checkup.
 pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
     let mut all = Vec::new();
     if let Some(why) = &status.checkup_failure {
@@ -75,6 +75,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         all.extend(by_name(&checkup.panicked_jobs).map(panicked_job));
         all.extend(by_name(&checkup.failing_jobs).map(failing_job));
     }
+    all.extend(missing_key(status));
     all.sort_by_key(|finding| (std::cmp::Reverse(finding.level), !finding.is_fault));
     all
 }
@@ -108,6 +109,18 @@ pub fn upload_refusal(checkup: &Checkup) -> Option<String> {
         }
     }
     failure.map(|why| format!("no gateway can write: {why}"))
+}
+
+/// No fault, because upgrades and restarts must not wait for it. The cluster needs attention all the same.
+pub fn missing_key(status: &ClusterStatus) -> Option<Finding> {
+    let warning = recovery::missing_key(&status.recovery()?)?;
+    let text = warning.to_string();
+    Some(Finding::new(
+        Level::Warn,
+        recovery::NO_KEY,
+        "recovery",
+        text,
+    ))
 }
 
 fn no_gateway(all: &[GatewayCheck]) -> Option<Finding> {

@@ -9,6 +9,11 @@ use std::fmt;
 /// What is wrong with key files that are out of date.
 pub const OUTDATED_KEY_FILES: &str = "the key files that are kept for a restore were out of date";
 
+pub(crate) const NO_KEY: &str = "The cluster has no recovery key";
+
+/// Makes a recovery key, and puts it to use.
+pub const NEW_KEY: &str = "strongroom recovery new-key";
+
 /// Something that needs an operator, such as what would make a restore fail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RecoveryWarning {
@@ -36,7 +41,18 @@ fn warning(title: &str, detail: &str, command: Option<&'static str>) -> Recovery
     }
 }
 
-/// Everything that needs an operator, the worst first.
+/// The warning about a cluster that needs a recovery key. Unlike the [`warnings`], it is a part of the verdict.
+pub fn missing_key(status: &RecoveryStatus) -> Option<RecoveryWarning> {
+    status.lacks_key.then(|| {
+        warning(
+            NO_KEY,
+            "Without one, the data disks have no copy of the metadata, and do not survive the loss of the metadata servers. Run:",
+            Some(NEW_KEY),
+        )
+    })
+}
+
+/// Everything else that needs an operator, the worst first.
 pub fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
     let RecoveryStatus { keys, backups, .. } = status;
     let mut warnings = Vec::from_iter(outdated_key_files(status));
@@ -70,7 +86,14 @@ pub fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
             Some("strongroom metadata backup NAME"),
         ));
     }
-    if keys.key_files == KeyFilesState::Unconfirmed {
+    if let Some(number) = status.waiting_destruction {
+        warnings.push(warning(
+            &format!("Destruction {number} waits for a new recovery key"),
+            "The present key opens what is being destroyed. Run:",
+            Some(NEW_KEY),
+        ));
+    }
+    if keys.key_files == KeyFilesState::Unconfirmed && !status.lacks_key {
         warnings.push(warning(
             "No keys are confirmed as kept for a restore",
             "Without them, no backup opens. Make a recovery key, or confirm the key files that you keep:",
@@ -138,19 +161,23 @@ fn disk_copy_warning(copy: &DiskCopyStatus, keys: &KeptKeys) -> Option<RecoveryW
     ))
 }
 
-fn disk_copy_text(copy: &DiskCopyStatus, keys: &KeptKeys) -> String {
+fn disk_copy_text(copy: &DiskCopyStatus, status: &RecoveryStatus) -> String {
     const TURN_ON: &str = "strongroom settings set metadata_on_disks true";
-    const NEW_KEY: &str = "strongroom recovery new-key --out FILE";
-    let progress = match (copy, keys.recovery_key) {
+    // The connection file of `dev` lies in the cluster's own folder.
+    let new_key = match status.lacks_key {
+        true => NEW_KEY.to_owned(),
+        false => format!("{NEW_KEY} --out FILE"),
+    };
+    let progress = match (copy, status.keys.recovery_key) {
         (DiskCopyStatus::On(progress), _) => progress,
         (DiskCopyStatus::Off, Some(_)) => {
             return format!("no copy of the metadata; to keep one: {TURN_ON}");
         }
         (DiskCopyStatus::Off, None) => {
-            return format!("no copy of the metadata; to keep one: {NEW_KEY}, and {TURN_ON}");
+            return format!("no copy of the metadata; to keep one: {new_key}, and {TURN_ON}");
         }
         (DiskCopyStatus::NoRecoveryKey, _) => {
-            return format!("no copy of the metadata until there is a recovery key: {NEW_KEY}");
+            return format!("no copy of the metadata until there is a recovery key: {new_key}");
         }
     };
     let state = match progress.complete_at {
@@ -223,7 +250,7 @@ pub fn lines(status: &RecoveryStatus) -> Vec<String> {
     let on_disks = status
         .disk_copy
         .iter()
-        .map(|copy| disk_copy_text(copy, keys));
+        .map(|copy| disk_copy_text(copy, status));
     lines.extend(on_disks.map(|text| format!("on disks {text}")));
     lines.extend(
         warnings(status)

@@ -114,6 +114,16 @@ def restorable(life: Life) -> Iterator[tuple[str, str]]:
                 yield name, backup
 
 
+def must_restore(life: Life, name: str, line: str) -> Answer:
+    """A restore needs attention if, and only if, it leaves objects unreadable."""
+    answer = life.sites[name].run(line)
+    if answer.code != NEEDS_ATTENTION:
+        life.must(name, answer, "a restore")
+    if answer.ok == bool(re.search("objects (cannot|could NOT) be read", answer.out)):
+        life.report(Promise.TRUE, "a restore that loses objects exits with 3", answer.text[-500:])
+    return answer
+
+
 @step("backups", 5, restorable)
 def restore(life: Life, name: str, backup: str) -> None:
     """All metadata servers are lost. The backup must read, but for what the dry run lists."""
@@ -126,11 +136,11 @@ def restore(life: Life, name: str, backup: str) -> None:
     for server in servers:
         empty(site.folder / server)
     line = f"deploy restore {name}/cluster.toml {keys_and(life, name, backup)} --minutes 2"
-    dry_run = life.must(name, site.run(f"{line} --dry-run"), "the dry run of a restore")
-    answer = site.run(line)
+    dry_run = must_restore(life, name, f"{line} --dry-run")
+    answer = must_restore(life, name, line)
     lost = named_objects(answer)
     # Storage servers may delete some more until they are restarted.
-    if not answer.ok or not rehearsed <= named_objects(dry_run) <= lost:
+    if not rehearsed <= named_objects(dry_run) <= lost:
         detail = f"{rehearsed}; {dry_run.out[-300:]} {answer.text[-500:]}"
         life.end(Promise.TRUE, "a restore does what its dry run said", detail, name)
     if lost and not hall.backups[backup].outlasts_shards:

@@ -2,6 +2,7 @@
 
 import contextlib
 import shlex
+import shutil
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -270,9 +271,10 @@ def add_time(life: Life, name: str, minutes: int) -> None:
 def replace_recovery_key(life: Life, name: str) -> None:
     hall, site = life.halls[name], life.sites[name]
     file = f"{name}/recovery-{hall.recovery_keys}.key"
-    life.must(name, site.run(f"recovery new-key --out {file}"), "a new recovery key")
     # Sessions outlive the new keys of a destruction.
     is_destroying = hall.destruction and hall.destruction.stage != "waiting"
     with contextlib.nullcontext() if is_destroying else ending_sessions(life, name):
-        life.must(name, site.run(f"recovery confirm --recovery-key {file}"), "a new recovery key")
+        made = life.must(name, site.run("recovery new-key --json"), "a new recovery key")
+    shutil.copy(made.json()["file"], file)
+    life.must(name, site.run(f"recovery confirm --recovery-key {file}"), "a copy of the new key")
     hall.recovery_keys += 1

@@ -10,7 +10,7 @@ from ..findings import Promise
 from ..ground import PROBES
 from ..life import Life
 from ..site import MACHINES, PATIENCE, Site, leave_free, restore_size, shell, until
-from .backups import is_at_rest, keys_and, recovery_key, rehearse, reopen, restorable
+from .backups import is_at_rest, keys_and, must_restore, recovery_key, rehearse, reopen, restorable
 from .directories import check_listing, listed_rules
 from .faults import empty
 from .table import Refused, each, step
@@ -35,7 +35,7 @@ def recover_from_losing(life: Life, name: str, lost: str) -> None:
     """One command brings back everything that was acknowledged."""
     site = life.sites[name]
     await_current_copy(life, name)
-    line = f"deploy restore {name}/cluster.toml {recovery_key(life, name)} --minutes 2"
+    line = f"deploy restore {name}/cluster.toml --minutes 2"
     if lost == "two-metadata-servers":
         line += f" --backup {name}/node3/metadata"
         # While the copy lacks the release of the last restore, the operator is asked to choose.
@@ -72,7 +72,7 @@ def undo_wrong_restore(life: Life, name: str, backup: str) -> None:
     rehearse(life, name, backup)
     line = f"deploy restore {name}/cluster.toml --minutes 2"
     site.service("kill", *(it for it in site.servers if "metadata" in it))
-    life.must(name, site.run(f"{line} {keys_and(life, name, backup)}"), "a restore")
+    must_restore(life, name, f"{line} {keys_and(life, name, backup)}")
     until(lambda: has_current_copy(site))
     site.service("kill", *(it for it in site.servers if "metadata" in it))
     line += f" {recovery_key(life, name)}"

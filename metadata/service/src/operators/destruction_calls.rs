@@ -22,14 +22,12 @@ use metadata_state::command::{DestructionCommand, ListCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::copies::CopySearch;
 use metadata_state::queries::erasure::targets::next_target;
-use metadata_state::queries::ring_seals::{
-    is_ready_to_erase, old_accounts, old_bucket_keys, old_named_keys,
-};
+use metadata_state::queries::ring_seals::{old_accounts, old_bucket_keys, old_named_keys};
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::queries::{deletion_plan, erasure};
 use metadata_state::reply::{Reply, TransferRefusal};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{DESTRUCTIONS, DestructionRow, RECOVERY, RING_KEY};
+use metadata_state::tables::{DESTRUCTIONS, DestructionRow, RING_KEY};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -421,8 +419,7 @@ fn stage(store: &Store, number: u64, row: &DestructionRow) -> Result<Destruction
         return Ok(DestructionStage::Erasing);
     }
     let ring = RING_KEY.get(store, &())?.unwrap_or_default();
-    let recovery = RECOVERY.get(store, &())?.unwrap_or_default();
-    if recovery.is_stale_for(number) && is_ready_to_erase(store, row, &ring)? {
+    if crate::recovery::waiting_destruction(store)? == Some(number) {
         return Ok(DestructionStage::WaitingForRecoveryKey);
     }
     // Until there is a new key, everything is under an old one.

@@ -9,7 +9,6 @@ use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, RecoveryCommand};
 use metadata_state::feature_level;
 use metadata_state::reply::Reply;
-use types::cluster_settings::{Setting, SettingValue};
 use types::id::BucketId;
 use types::name::ObjectKey;
 
@@ -17,18 +16,14 @@ use types::name::ObjectKey;
 const FIRST_OPERATOR: u64 = 1;
 
 impl Registrar {
-    /// Turns on the copy on the data disks in a new cluster. It begins once there is a recovery key.
+    /// Gives a new cluster its recovery key.
     ///
     /// # Errors
     /// When this server does not lead.
-    pub async fn keep_copy_on_disks(&self) -> Result<(), MetadataError> {
-        let set = ClusterCommand::SetSetting {
-            by: FIRST_OPERATOR,
-            name: Setting::METADATA_ON_DISKS.name.to_owned(),
-            value: SettingValue::Flag(true),
-            in_files: None,
-        };
-        self.member.propose(set).await.map(drop)
+    pub async fn confirm_first_key(&self, key: RecoveryPublicKey) -> Result<(), MetadataError> {
+        let by = FIRST_OPERATOR;
+        let confirm = RecoveryCommand::ConfirmKey { by, key };
+        self.propose_recovery(confirm).await.map(drop)
     }
 
     async fn propose_recovery(&self, command: RecoveryCommand) -> Result<Reply, MetadataError> {

@@ -13,11 +13,12 @@ use metadata_raft::{ClusterHistory, stored_backups};
 use metadata_state::apply::MAX_RETIRED;
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::versions_left;
-use metadata_state::queries::ring_seals::kept_keys;
+use metadata_state::queries::ring_seals::{is_ready_to_erase, kept_keys, open_destruction};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION, RECOVERY};
+use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION, RECOVERY, RING_KEY};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use types::BucketId;
@@ -29,6 +30,7 @@ pub struct Recovery {
     backups: Mutex<Option<ServerBackups>>,
     disk_copy: Arc<CopyProgress>,
     versions: Arc<Mutex<VersionCount>>,
+    needs_key: AtomicBool,
 }
 
 /// The last result of [`versions_left`], which reads a row for each data set version.
@@ -57,7 +59,13 @@ impl Recovery {
             backups: Mutex::default(),
             disk_copy: Arc::default(),
             versions: Arc::default(),
+            needs_key: AtomicBool::new(true),
         })
+    }
+
+    /// For a cluster in one folder, whose metadata and disks are lost together.
+    pub fn do_without_key(&self) {
+        self.needs_key.store(false, Ordering::Relaxed);
     }
 
     /// The state of this server's backups. `None` if it has no folder for them.
@@ -76,16 +84,20 @@ impl Recovery {
         };
         let versions = Arc::clone(&self.versions);
         let (copy, settings) = (Arc::clone(&self.disk_copy), Arc::clone(&self.core.settings));
+        let needs_key = self.needs_key.load(Ordering::Relaxed);
         let read = move |store: &Store| {
             let has_level = feature_level::of_cluster(store)? >= feature_level::DISK_COPY;
             let disk_copy = has_level.then(|| copy.status(store, &settings));
             let retired = RECOVERY.get(store, &())?.unwrap_or_default().retired.len();
+            let keys = kept_keys(store)?;
             Ok(Some(RecoveryStatus {
+                lacks_key: needs_key && keys.recovery_key.is_none(),
+                waiting_destruction: waiting_destruction(store)?,
                 replacements_left: (retired >= MAX_RETIRED / 2)
                     .then(|| MAX_RETIRED.saturating_sub(retired)),
                 versions_left: versions.lock().recent(store)?,
                 disk_copy: disk_copy.transpose()?,
-                keys: kept_keys(store)?,
+                keys,
                 backups,
                 deletions_held: DELETION_HOLD.contains(store, &())?,
                 owner_only_buckets: count_owner_only(store)?,
@@ -108,6 +120,18 @@ impl Recovery {
             (backups.newest, backups.unlisted) = (newest, unlisted);
         }
     }
+}
+
+/// The destruction that waits for a new recovery key.
+pub(crate) fn waiting_destruction(store: &Store) -> Result<Option<u64>, StoreError> {
+    let Some((number, row)) = open_destruction(store)? else {
+        return Ok(None);
+    };
+    let ring = RING_KEY.get(store, &())?.unwrap_or_default();
+    let recovery = RECOVERY.get(store, &())?.unwrap_or_default();
+    let waits =
+        row.below == 0 && recovery.is_stale_for(number) && is_ready_to_erase(store, &row, &ring)?;
+    Ok(waits.then_some(number))
 }
 
 fn count_owner_only(store: &Store) -> Result<u64, StoreError> {

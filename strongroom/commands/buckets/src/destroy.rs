@@ -17,10 +17,10 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::duration::{exact_duration, parse_duration, readable_duration};
 use host::stdout::write_line;
-use messages::Destructions;
 use messages::destruction::{Destruction, DestructionRequest, DestructionStage, DestructionTarget};
 use messages::metadata::MetadataError;
 use messages::records::TargetOutcome;
+use messages::{Destructions, Recovery};
 use plans::DeletionPlans;
 use serde_json::json;
 use std::path::PathBuf;
@@ -87,6 +87,9 @@ enum Action {
 
 pub fn run(options: Options) -> Result<()> {
     let cluster = &options.cluster;
+    if matches!(options.action, Action::Begin { .. }) {
+        announce_new_key(cluster)?;
+    }
     match options.action {
         Action::Begin {
             reason,
@@ -135,6 +138,27 @@ pub fn run(options: Options) -> Result<()> {
         }
         Action::Verify { receipt, ca } => receipt::verify(&receipt, &ca, cluster.json),
     }
+}
+
+/// A destruction does not end by itself if the cluster has a recovery key.
+fn announce_new_key(cluster: &Cluster) -> Result<()> {
+    let key =
+        cluster.ask(
+            async |servers: &RemoteMetadata| match servers.recovery_status().await {
+                Err(MetadataError::NoSuchCall) => Ok(None),
+                status => Ok(status
+                    .context("asking for the recovery key")?
+                    .keys
+                    .recovery_key),
+            },
+        )?;
+    if let Some(key) = key {
+        eprintln!(
+            "strongroom: before it ends, a destruction waits for a new recovery key, because key {key} opens what is \
+             destroyed. When `strongroom destroy status` asks for it, run: strongroom recovery new-key"
+        );
+    }
+    Ok(())
 }
 
 fn all(cluster: &Cluster) -> Result<Vec<Destruction>> {
@@ -373,8 +397,7 @@ fn stage_text(one: &Destruction) -> String {
             )
         }
         DestructionStage::WaitingForRecoveryKey => {
-            "waits for a new recovery key: strongroom recovery new-key, then recovery confirm"
-                .to_owned()
+            "waits for a new recovery key: strongroom recovery new-key".to_owned()
         }
         DestructionStage::Erasing => {
             let servers = one.erased.iter().map(|by| by.node);

@@ -103,7 +103,8 @@ async fn restore(options: &Options) -> Result<()> {
     )?;
     files::write(&home.begun_marker(), b"", FileAccess::Public)?;
     let is_audited = access.audit || settings.keys.audit == Some(true);
-    first.write_operator_files(settings.install(&home)?)?;
+    let next = first.write_operator_files(settings.install(&home)?)?;
+    write_line(&next.join("\n"))?;
     write_line(&format!("backup   {}", source.address()))?;
     write_line(&format!("server   {}", node.get()))?;
     write_line(&format!("name     {node}"))?;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! servers/   init, token, join, group, node
-//! keys/      certificate, operator, root-key, unseal, crypto
+//! keys/      certificate, operator, root-key, unseal, crypto; a recovery key as text
 //! ```
 
 // For its `eprintln!`, which escapes what could steer a terminal.

@@ -17,6 +17,7 @@ impl Planner<'_> {
         let profile = wanted.profile.to_string();
         let mut words = vec!["init", "--data", &data, "--profile", &profile];
         words.extend(addresses.iter().map(String::as_str));
+        words.push("--recovery-key-later");
         let made = self
             .commands
             .as_user(&["test", "-e", &format!("{data}/metadata.toml")]);

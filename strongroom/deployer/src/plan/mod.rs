@@ -1,7 +1,7 @@
 //! Which steps lead from a cluster as it is to the one that a file describes. Decides only; `perform` acts.
 //!
 //! ```text
-//! no cluster yet       init, operator's files, then as below
+//! no cluster yet       init, operator's files, recovery key, then as below
 //! a server is missing  token, join, disks, start; a metadata server becomes a member
 //! a disk is missing    configuration, admit, restart, rebalance
 //! another setting      settings set
@@ -27,6 +27,7 @@ use crate::description::metadata_setup::MetadataSetup;
 use crate::description::{ClusterDescription, ROLES};
 use crate::remote::Server;
 use crate::state::ClusterState;
+use crate::steps::Action;
 use crate::{classes, settings};
 use messages::admin::ServerRole;
 use metadata::feature_level;
@@ -48,6 +49,11 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
     };
     if let Some(first) = first {
         planner.make_cluster(first, wanted);
+    }
+    // A cluster without groups is one whose first `apply` was interrupted. For others, the operator chooses the key's place.
+    if state.is_none_or(|state| state.lacks_recovery_key && state.profiles.is_empty()) {
+        let about = "a recovery key is made here, and the cluster gets its public half";
+        planner.step(about, Action::FirstRecoveryKey);
     }
     let state = state.unwrap_or(&none);
     // Disks are new, or stand elsewhere.

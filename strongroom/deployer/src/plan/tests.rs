@@ -64,6 +64,7 @@ fn a_new_cluster_is_made_in_order() {
         "one: sudo -u strongroom test -e /var/lib/strongroom/metadata/metadata.toml || sudo -u strongroom strongroom init",
         "one: sudo systemctl enable --now strongroom-metadata",
         "FetchOperator",
+        "FirstRecoveryKey",
         "two: sudo -u strongroom strongroom join --token - --data /var/lib/strongroom/storage --listen 0.0.0.0:9100 \
          --advertise two:9100 --admin 0.0.0.0:9101 --health 0.0.0.0:9102 --disks /srv/a,/srv/b",
         "two: sudo -u strongroom strongroom storage",
@@ -79,6 +80,24 @@ fn a_new_cluster_is_made_in_order() {
     }
     let done = plan(&wanted(""), Some(&present()));
     assert!(done.steps.is_empty() && done.notes.is_empty(), "{done:?}");
+}
+
+/// An interrupted first `apply` goes on with the recovery key. A cluster that has a key or data gets none.
+#[test]
+fn only_a_new_cluster_gets_a_recovery_key() {
+    for (lacks_recovery_key, has_groups, gets_key) in [
+        (true, false, true),
+        (false, false, false),
+        (true, true, false),
+    ] {
+        let state = ClusterState {
+            lacks_recovery_key,
+            profiles: Vec::from_iter(has_groups.then(|| wanted("").profile)),
+            ..present()
+        };
+        let steps = commands(&plan(&wanted(""), Some(&state)));
+        assert_eq!(steps.iter().any(|it| it == "FirstRecoveryKey"), gets_key);
+    }
 }
 
 /// Only the difference is done: a new disk, a drained one, a server that leaves, one that was interrupted.

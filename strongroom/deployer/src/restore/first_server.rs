@@ -14,7 +14,7 @@ use messages::admin::ServerRole::Metadata;
 use metadata::ArchivedGroupTable;
 use metadata::raft::{BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE};
 use recovery_commands::backup::kept_keys::KeptKeys;
-use recovery_commands::backup::recovery_key::key_text;
+use recovery_commands::backup::key_text;
 use recovery_commands::backup::source::OpenedBackup;
 use recovery_commands::{restore, restore_report};
 use seal::recovery::RecoveryKey;

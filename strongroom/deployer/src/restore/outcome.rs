@@ -1,6 +1,6 @@
 //! Waits until a restored cluster serves, and says what it lacks.
 //!
-//! A restore ends well even if disks are lost or objects cannot be read: waiting would bring back neither.
+//! It does not wait for lost disks or unreadable objects: waiting would bring back neither.
 
 use anyhow::Result;
 use cli::client::cluster::Cluster;
@@ -14,12 +14,12 @@ use types::DiskId;
 /// How long a restore waits for repairs.
 const REPAIR_WAIT: Duration = Duration::from_secs(15);
 
-/// `found` are the disks that the machines have.
+/// `found` are the disks that the machines have. Returns whether all objects can be read.
 pub(super) fn await_and_report(
     target: &Cluster,
     found: &BTreeSet<DiskId>,
     timeout: Duration,
-) -> Result<()> {
+) -> Result<bool> {
     health::wait_until_serving(target, found, timeout)?;
     let disks = target.status()?.disks.into_iter();
     let missing = disks.filter(|it| !it.is_readable() && !found.contains(&it.disk));
@@ -40,5 +40,6 @@ pub(super) fn await_and_report(
     write_line(match is_whole {
         true => "the cluster is healthy",
         false => "the cluster is restored; `strongroom status` shows what it still lacks",
-    })
+    })?;
+    Ok(objects.is_empty())
 }

@@ -193,6 +193,8 @@ mod tests {
                 replacements_left: None,
                 versions_left: None,
                 disk_copy: None,
+                lacks_key: false,
+                waiting_destruction: None,
                 keys: KeptKeys {
                     recovery_key,
                     key_files,

@@ -37,10 +37,6 @@ pub(super) async fn bootstrap(
                 raised.context("raising the feature level")?;
                 let begun = leader.server().reclaimer.begin_usage().await;
                 begun.context("beginning to count usage")?;
-                if !data.join("credentials").exists() {
-                    let kept = leader.registrar().keep_copy_on_disks().await;
-                    kept.context("turning on the metadata's copy on the disks")?;
-                }
             }
             let published = servers.publish_addresses(leader).await;
             published.context("recording the addresses of the metadata servers")?;

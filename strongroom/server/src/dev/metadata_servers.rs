@@ -221,6 +221,7 @@ fn start_function(
                 config.listen = before;
             }
             let running = RunningMetadataServer::start(config, process.clone()).await?;
+            running.replica.server().recovery.do_without_key();
             (process.metadata).set(id, connectable(running.replica.address()));
             Ok(running)
         }

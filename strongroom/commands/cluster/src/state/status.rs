@@ -20,7 +20,7 @@ pub struct Options {
 /// How long the gateways may take to report their withheld events.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Prints the status. Scripts see from the exit code whether everything serves.
+/// Prints the status. Scripts see from the exit code whether everything serves, and could be restored.
 pub fn run(options: Options) -> Result<Exit> {
     let mut status = options.cluster.status()?;
     let gateways = match status.health {
@@ -34,7 +34,8 @@ pub fn run(options: Options) -> Result<Exit> {
     } else {
         write_line(status.to_string().trim_end())?;
     }
-    Ok(Exit::of_check(status.is_whole()))
+    let has_key = cluster_status::checkup::missing_key(&status).is_none();
+    Ok(Exit::of_check(status.is_whole() && has_key))
 }
 
 /// Adds the withheld events of every gateway that answers in time. Each knows only its own.

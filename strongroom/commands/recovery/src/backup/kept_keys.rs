@@ -1,6 +1,5 @@
 //! What an operator has kept to open backups: a recovery key, or copies of a metadata server's key files.
 
-use super::recovery_key;
 use anyhow::{Context, Result};
 use host::server_folder::ServerFolder;
 use metadata::ClusterKeys;
@@ -8,6 +7,7 @@ use metadata::server_secrets::{SecretsOwner, ServerSecrets};
 use root_key::Patience;
 use seal::StorageKey;
 use seal::recovery::RecoveryKey;
+use setup_commands::keys::recovery_key;
 use std::path::{Path, PathBuf};
 use types::ClusterId;
 

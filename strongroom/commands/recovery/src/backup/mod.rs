@@ -5,11 +5,13 @@
 //! survivor.rs       makes a backup of a surviving server
 //! shard_check.rs    which of its objects could not be read
 //! kept_keys.rs      what an operator has kept: key files, or a recovery key
-//! recovery_key.rs   a recovery key and its shares as text
+//! key_folder.rs     the recovery keys beside an operator's connection file
 //! ```
 
 pub mod kept_keys;
-pub mod recovery_key;
+pub mod key_folder;
 pub mod shard_check;
 pub mod source;
 pub mod survivor;
+
+pub use setup_commands::keys::recovery_key::key_text;

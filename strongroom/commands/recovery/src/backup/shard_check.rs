@@ -36,7 +36,7 @@ impl ShardCheck {
         }
     }
 
-    pub(crate) fn is_clean(&self) -> bool {
+    pub fn is_clean(&self) -> bool {
         self.unreadable.is_empty()
     }
 

@@ -8,6 +8,7 @@ use super::kept_keys::KeptKeys;
 use anyhow::{Context, Result, bail, ensure};
 use host::date::date;
 use messages::metadata::WallTime;
+use messages::recovery::RecoveryKeyId;
 use metadata::ClusterKeys;
 use metadata::raft::{
     BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FILE, SNAPSHOT_FILE, is_log_file,
@@ -123,6 +124,12 @@ impl BackupSource {
     /// Its description.
     pub fn about(&self) -> &BackupDescription {
         &self.chosen.about
+    }
+
+    /// The recovery keys of the backups in its place, the newest first.
+    pub fn recovery_keys(&self) -> impl Iterator<Item = RecoveryKeyId> {
+        let all = self.backups.iter().chain([&self.chosen]);
+        all.filter_map(|found| found.about.recovery_key)
     }
 
     /// Whether the operator's words may mean the backup that ends with this log entry.

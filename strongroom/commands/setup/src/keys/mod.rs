@@ -3,4 +3,5 @@
 pub mod certificate;
 pub mod crypto;
 pub mod operator;
+pub mod recovery_key;
 pub mod root_key;

@@ -5,7 +5,6 @@ use ca::{Authority, CertificateRequest, Identity, Role};
 use host::connection_file::ConnectionFile;
 use host::files::{self, FileAccess};
 use host::server_folder::ServerFolder;
-use host::stdout::write_line;
 use messages::admin::ServerRole;
 use server::role::metadata_args::MetadataArgs;
 use std::collections::BTreeMap;
@@ -110,8 +109,8 @@ impl FirstServer<'_> {
         Ok(ca::requested_key(&request.request)?)
     }
 
-    /// Writes the operator's files and, last, the server's configuration. Prints what to do next.
-    pub fn write_operator_files(&self, settings: MetadataArgs) -> Result<()> {
+    /// Writes the operator's files and, last, the server's configuration. Returns lines that say what to do next.
+    pub fn write_operator_files(&self, settings: MetadataArgs) -> Result<[String; 3]> {
         let (home, options) = (self.home, self.options);
         let operator = Identity::operator(self.cluster);
         let operator = self.authority.client_files(&operator, OPERATOR_DAYS)?;
@@ -141,15 +140,11 @@ impl FirstServer<'_> {
             toml::to_string(&keys)?.as_bytes(),
             FileAccess::Public,
         )?;
-        write_line(&format!("cluster  {}", self.cluster))?;
-        write_line(&format!(
-            "run      strongroom metadata --config {}",
-            config.display()
-        ))?;
-        write_line(&format!(
-            "operate  --cluster {}",
-            home.connection_file().display()
-        ))
+        Ok([
+            format!("cluster  {}", self.cluster),
+            format!("run      strongroom metadata --config {}", config.display()),
+            format!("operate  --cluster {}", home.connection_file().display()),
+        ])
     }
 }
 

@@ -10,10 +10,11 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use blahaj::Sharks;
-use host::typed_secret;
+use host::{files, typed_secret};
 use messages::recovery::RecoveryKeyId;
 use seal::recovery::RecoveryKey;
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
@@ -31,8 +32,42 @@ pub fn key_text(key: &RecoveryKey) -> Zeroizing<String> {
     ))
 }
 
+/// The same for an operator, who needs the fingerprint of the authority if the connection file is lost.
+fn kept_text(key: &RecoveryKey, authority: Option<&str>) -> Zeroizing<String> {
+    let authority = authority
+        .map(|it| format!("# For a restore without the connection file: --authority {it}\n"));
+    Zeroizing::new(format!(
+        "{}{}",
+        authority.unwrap_or_default(),
+        *key_text(key)
+    ))
+}
+
+/// Whether this name of a file stands for standard input or output.
+pub fn is_stream(file: &Path) -> bool {
+    file.as_os_str() == "-"
+}
+
+/// Writes a key into a new file, and reads it back. `-` prints it.
+pub fn write(file: &Path, key: &RecoveryKey, authority: Option<&str>) -> Result<()> {
+    let text = kept_text(key, authority);
+    if is_stream(file) {
+        // Unlike for other answers, a reader that has gone is an error.
+        let mut out = std::io::stdout().lock();
+        let printed = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+        return printed.context("printing the recovery key");
+    }
+    files::write_new(file, text.as_bytes())?;
+    ensure!(
+        read(&[file.to_owned()])?.id() == key.id(),
+        "{} does not hold the key that was written to it",
+        file.display()
+    );
+    Ok(())
+}
+
 /// A line for each share.
-pub(crate) fn share_texts(key: &RecoveryKey, needed: u8, of: u8) -> Vec<Zeroizing<String>> {
+pub fn share_texts(key: &RecoveryKey, needed: u8, of: u8) -> Vec<Zeroizing<String>> {
     let shares = Sharks(needed).dealer(key.expose()).take(usize::from(of));
     let text = |share: blahaj::Share| {
         let share = Zeroizing::new(Vec::from(&share));
@@ -43,14 +78,13 @@ pub(crate) fn share_texts(key: &RecoveryKey, needed: u8, of: u8) -> Vec<Zeroizin
 }
 
 /// Reads a key from files that hold it, or enough shares of it. `-` is the terminal or standard input.
-pub(crate) fn read(sources: &[PathBuf]) -> Result<RecoveryKey> {
+pub fn read(sources: &[PathBuf]) -> Result<RecoveryKey> {
     let mut reader = KeyReader::default();
-    let is_input = |source: &&PathBuf| source.as_os_str() == "-";
-    for file in sources.iter().filter(|source| !is_input(source)) {
+    for file in sources.iter().filter(|source| !is_stream(source)) {
         let read = reader.add_file(file);
         read.with_context(|| format!("reading {}", file.display()))?;
     }
-    if sources.iter().any(|source| is_input(&source)) {
+    if sources.iter().any(|source| is_stream(source)) {
         while !reader.is_complete()
             && let Some(line) = typed_secret::read_line("recovery key, or a share of it: ")?
         {
