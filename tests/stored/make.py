@@ -19,7 +19,9 @@ import time
 from pathlib import Path
 
 import rsa
+from botocore.awsrequest import AWSRequest
 from stored_cluster import (
+    CHUNK,
     DISKS,
     MADE_AT,
     MADE_IN,
@@ -35,7 +37,9 @@ from stored_cluster import (
 
 CODED = 5_000
 """A length above the 4 KiB up to which the metadata holds an object's bytes."""
-LARGEST_ARCHIVE = 2_000_000
+LARGEST_ARCHIVE = 8_000_000
+DRAINED = "disk-drained"
+"""The disk whose slots move to the second of `DISKS`."""
 OTHER_S3 = "127.0.0.1:9200"
 OWN_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 LABEL = "level 2 compartments 3"
@@ -124,7 +128,7 @@ def main():
         facts = fill(install(cluster))
         cluster.stop()
     (MADE_IN / "expected.json").write_text(json.dumps(facts, indent=1))
-    pack(archive)
+    pack(archive, arguments.program)
     shutil.rmtree(MADE_IN)
     print(f"{archive}: level {facts['level']}, {archive.stat().st_size} bytes")
 
@@ -143,6 +147,8 @@ def install(cluster: Cluster) -> Contents:
     (MADE_IN / "kept").mkdir()
     # A destruction waits for this delay, which added time does not shorten.
     cluster.variables["STRONGROOM_RECLAIM_AFTER_SECONDS"] = "2"
+    # A debug build then splits the catalogue of the copy on the disks as it does above 12 MiB.
+    cluster.variables["STRONGROOM_TEST_LIMITS_DIVISOR"] = "100000"
     cluster.run("init", "--data", MADE_IN / METADATA[0], *addresses(1), "--profile", "2+1")
     configure(METADATA[0], "log_file_mib = 1")
     cluster.start(METADATA[0])
@@ -161,10 +167,13 @@ def install(cluster: Cluster) -> Contents:
         cluster.start(*METADATA)
         cluster.until_it_works("server", "ls")
 
-    disks = ",".join(str(MADE_IN / "storage" / disk) for disk in DISKS)
+    first = (DISKS[0], DRAINED, DISKS[2]) if contents.level >= 10 else DISKS
+    disks = ",".join(str(MADE_IN / "storage" / disk) for disk in first)
     # `deploy restore` expects these ports, and the admin port of the gateway below.
     ports = ["--listen", "127.0.0.1:9100", "--admin", "127.0.0.1:9101"]
     join("storage", "storage", *ports, "--disks", disks)
+    for disk in first:
+        (MADE_IN / "storage" / disk).mkdir(exist_ok=True)
     cluster.run("storage", "--config", "storage/storage.toml", "--admit-disks")
     cluster.start("storage")
     cluster.run("group", "create")
@@ -197,6 +206,7 @@ def fill(contents: Contents) -> dict:
         (6, objects),
         (7, data_sets),
         (7, destruction),
+        (10, takedown_list),
         (6, uploads),
         (6, labels_and_quotas),
         (7, versions),
@@ -207,6 +217,8 @@ def fill(contents: Contents) -> dict:
         (8, transfers),
         (9, directory),
         (9, lost_object),
+        (10, conditional_policy),
+        (10, chunks_and_cuts),
     ):
         if contents.level >= level:
             print(step.__name__)
@@ -215,6 +227,10 @@ def fill(contents: Contents) -> dict:
     contents.read("list_buckets")
     contents.facts["answers"] = contents.answers()
     backup(contents)
+    if contents.level >= 10:
+        for step in (moved_slots, recodings, waiting_list):
+            print(step.__name__)
+            step(contents)
     after_the_backup(contents)
     if contents.level >= 7:
         contents.keep("audit-report.json", "audit", "report", "--object", "plain/coded", "--json")
@@ -322,7 +338,6 @@ def data_sets(contents: Contents):
 
 
 def destruction(contents: Contents):
-    cluster = contents.cluster
     contents.s3.create_bucket(Bucket="doomed")
     contents.s3.put_object(Bucket="doomed", Key="coded", Body=content("doomed", CODED))
     contents.refuses("NoSuchBucket", "get_object", Bucket="doomed", Key="coded")
@@ -332,7 +347,13 @@ def destruction(contents: Contents):
         contents.refuses("ObjectErased", "get_object", Bucket="corpus--v1", Key="erased")
     if contents.level >= 9:
         named += ["--erase-member", *shard(contents)]
-    begin = ["destroy", "begin", "--reason", "order 17", "--after", "0m", *named, "--json"]
+    contents.facts["destruction"] = destroy(contents, "receipt.json", "order 17", *named)
+
+
+def destroy(contents: Contents, receipt: str, reason: str, *named: str | Path) -> int:
+    """Carries out a destruction, and keeps its receipt. Returns its number."""
+    cluster = contents.cluster
+    begin = ["destroy", "begin", "--reason", reason, "--after", "0m", *named, "--json"]
     number = json.loads(contents.both_operators(*begin))["number"]
 
     def skip_the_hours_of_waiting():
@@ -343,11 +364,36 @@ def destruction(contents: Contents):
         status = cluster.run("destroy", "status")
         if "redact" in status:
             cluster.run("dataset", "redact", "s3://shards/0.tar", user="ada")
-        assert "done" in status.split(), status
+        contents.keep(receipt, "destroy", "receipt", number)
 
     eventually(skip_the_hours_of_waiting)
-    contents.keep("receipt.json", "destroy", "receipt", number)
-    contents.facts["destruction"] = number
+    return number
+
+
+def takedown_list(contents: Contents) -> None:
+    """The list names a key, a checksum and an absent key. The first record has an equal object."""
+    cluster, s3 = contents.cluster, contents.s3
+    s3.create_bucket(Bucket="listed")
+    for key in ("by-key", "by-sum"):
+        s3.put_object(Bucket="listed", Key=key, Body=content(key, 40), ChecksumAlgorithm="SHA256")
+        contents.refuses("NoSuchKey", "get_object", Bucket="listed", Key=key)
+        contents.refuses("ObjectErased", "get_object", Bucket="listed--v1", Key=key)
+    s3.put_object(Bucket="listed", Key="equal", Body=content("by-key", 40))
+    contents.has("listed--v1", "equal", content("by-key", 40))
+    cluster.run("dataset", "tag", "s3://listed", "v1", user="ada")
+    file = cluster.scratch / "list.txt"
+    file.write_text(f"by-key\n{digest(content('by-sum', 40))}\nabsent\n")
+    named = ["--erase-list", file, "--in", "listed"]
+    contents.facts["takedown"] = destroy(contents, "list-receipt.json", "order 18", *named)
+
+
+def waiting_list(contents: Contents) -> None:
+    """A list that is approved and still waits, so that the log and the rows have its entries."""
+    file = contents.cluster.scratch / "list.txt"
+    file.write_text("listed/equal\n")
+    begin = ["destroy", "begin", "--reason", "order 19", "--after", "30d", "--erase-list", file]
+    approved = json.loads(contents.both_operators(*begin, "--json"))
+    contents.facts["waiting_takedown"] = approved["number"]
 
 
 def shard(contents: Contents) -> tuple[str, str]:
@@ -553,7 +599,11 @@ def replication(contents: Contents, there):
 
 
 def directory(contents: Contents):
-    """A provider whose keys are in a file, a sign-out, and a token for the day of the test."""
+    """A provider whose keys are in a file, a sign-out, and a token for the day of the test.
+
+    From level 10 on, that token also fits an earlier rule, of level 0. So it reads secrets only
+    because the cluster remembers the label of an earlier job.
+    """
     cluster, iam = contents.cluster, contents.cluster.client("ada", "iam")
     provider = {"Federated": "arn:aws:iam:::oidc-provider/provider.invalid"}
     trust = policy("sts:AssumeRoleWithWebIdentity", Principal=provider)
@@ -577,19 +627,33 @@ def directory(contents: Contents):
         audiences = ["strongroom"]
         keys = "keys.json"
         [[rule]]
+        group = "guests"
+        role = "analyst"
+        label = "level 0"
+        [[rule]]
         group = "analysts"
         role = "analyst"
         label = "{LABEL}"
     """)
     contents.both_operators("directory", "add", file)
     cluster.run("directory", "sign-out", "corp", "eve")
-    issued = int(OPENED_AT.timestamp())
-    claims = {"iss": issuer, "aud": "strongroom", "sub": "ann", "groups": ["analysts"]}
-    claims |= {"iat": issued, "exp": issued + 3600}
-    signed = ".".join(encoded(json.dumps(part).encode()) for part in (header, claims))
-    token = f"{signed}.{encoded(rsa.sign(signed.encode(), private, 'SHA-256'))}"
-    request = {"RoleArn": role, "RoleSessionName": "ann", "WebIdentityToken": token}
-    contents.facts["sign_in"] = request
+
+    def sign_in(at: datetime.datetime, groups: list[str]) -> dict[str, str]:
+        issued = int(at.timestamp())
+        claims = {"iss": issuer, "aud": "strongroom", "sub": "ann", "groups": groups}
+        claims |= {"iat": issued, "exp": issued + 3600}
+        signed = ".".join(encoded(json.dumps(part).encode()) for part in (header, claims))
+        token = f"{signed}.{encoded(rsa.sign(signed.encode(), private, 'SHA-256'))}"
+        return {"RoleArn": role, "RoleSessionName": "ann", "WebIdentityToken": token}
+
+    groups = ["analysts"]
+    if contents.level >= 10:
+        job = sign_in(cluster.now(), groups)
+        eventually(
+            lambda: must_work(cluster.ask("ada", "sts", "assume_role_with_web_identity", job))
+        )
+        groups.append("guests")
+    contents.facts["sign_in"] = sign_in(OPENED_AT, groups)
 
 
 def lost_object(contents: Contents):
@@ -611,6 +675,78 @@ def lost_object(contents: Contents):
 
     eventually(give_up)
     contents.refuses("NoSuchKey", "get_object", **name)
+
+
+def conditional_policy(contents: Contents) -> None:
+    s3, event = contents.s3, "before-sign.s3.PutBucketPolicy"
+
+    def if_there_is_none(request: AWSRequest, **_: object) -> None:
+        request.headers["If-None-Match"] = "*"
+
+    s3.create_bucket(Bucket="conditional")
+    bob = {"AWS": "arn:aws:iam:::user/bob"}
+    reading = policy("s3:GetObject", Resource="arn:aws:s3:::conditional/*", Principal=bob)
+    s3.meta.events.register(event, if_there_is_none)
+    s3.put_bucket_policy(Bucket="conditional", Policy=reading)
+    s3.meta.events.unregister(event, if_there_is_none)
+    contents.has("conditional", "key", contents.put("conditional", "key", 30), "bob")
+
+
+def chunks_and_cuts(contents: Contents) -> None:
+    """An object of two chunks, and objects of the same lengths in both cuts."""
+    s3 = contents.s3
+
+    def put(bucket: str, key: str, length: int, border: int) -> None:
+        body = contents.put(bucket, key, length)
+        start, end = border - 1000, border + 1000
+        contents.has(bucket, key, body[start:end], Range=f"bytes={start}-{end - 1}")
+
+    for bucket in ("chunks", "segments", "even", "recoded", "queued"):
+        s3.create_bucket(Bucket=bucket)
+    put("chunks", "two", CHUNK + 70_000, CHUNK)
+    contents.cluster.run("recode", "start", "even", "--cut", "even", "--wait")
+    for bucket in ("segments", "even"):
+        # An even cut divides the first object within its only segment.
+        put(bucket, "one segment", 40_000, 20_000)
+        put(bucket, "two segments", 70_000, 35_000)
+    for bucket in ("recoded", "queued"):
+        put(bucket, "key", 40_000, 20_000)
+
+
+def moved_slots(contents: Contents) -> None:
+    """A new disk gets all slots of a drained one. The backup knows only the drained disk."""
+    cluster, file = contents.cluster, MADE_IN / "storage/storage.toml"
+    old, new = (MADE_IN / "storage" / disk for disk in (DRAINED, DISKS[1]))
+
+    def restart_with(before: str, after: str, *options: str) -> None:
+        cluster.stop("storage")
+        file.write_text(file.read_text().replace(before, after))
+        if options:
+            cluster.run("storage", "--config", file, *options)
+        cluster.start("storage")
+        cluster.until_it_works("status")
+
+    new.mkdir()
+    restart_with(f'"{old}"', f'"{old}", "{new}"', "--admit-disks")
+    cluster.run("disk", "drain", 2)
+    cluster.until_it_works("disk", "remove", 2)
+    restart_with(f'"{old}", ', "")
+    shutil.rmtree(old)
+
+
+def recodings(contents: Contents) -> None:
+    """The backup needs the old shards of one recoding. Another one is queued, and paused."""
+    cluster = contents.cluster
+    cluster.run("group", "create", "--profile", "1+2")
+    cluster.run("recode", "start", "recoded", "--profile", "1+2", "--wait")
+    cluster.run("repair", "pause")
+    cluster.run("recode", "start", "queued", "--cut", "even")
+
+    def is_queued() -> None:
+        summary = cluster.json("recode", "status")["summary"]
+        assert summary["waits"] == "paused" and summary["retired"]["blobs"] == 1, summary
+
+    eventually(is_queued)
 
 
 def backup(contents: Contents):
@@ -661,11 +797,12 @@ def must_work(response: dict):
     assert "Error" not in response, response
 
 
-def pack(archive: Path):
+def pack(archive: Path, program: Path):
     # `kept` has a backup, and the test has the third server build its rows again.
     for folder in [*MADE_IN.glob("metadata-*/backups"), MADE_IN / METADATA[2] / "sled"]:
         shutil.rmtree(folder)
     private = [str(Path(__file__).resolve().parents[2]), str(Path.home()) + "/"]
+    private.append(str(program.resolve()))
     # A short name would occur by chance.
     private += [name for name in [socket.gethostname()] if len(name) > 5 and name != "localhost"]
     for file in filter(Path.is_file, MADE_IN.rglob("*")):

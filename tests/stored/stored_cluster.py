@@ -37,6 +37,8 @@ OPENED_AT = MADE_AT + datetime.timedelta(days=1)
 METADATA = ("metadata-1", "metadata-2", "metadata-3")
 SERVERS = (*METADATA, "storage", "gateway")
 DISKS = ("disk-0", "disk-1", "disk-2")
+CHUNK = 2 << 20
+"""The bytes of an object that one chunk of 2+1 holds."""
 S3 = "127.0.0.1:9000"
 PATIENCE = 120
 """Seconds after which any wait fails."""

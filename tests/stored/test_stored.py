@@ -10,9 +10,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from operator import itemgetter
 from pathlib import Path
+from typing import Any
 
 import pytest
 from stored_cluster import (
+    CHUNK,
     DISKS,
     MADE_IN,
     METADATA,
@@ -28,6 +30,7 @@ from stored_cluster import (
 ARCHIVES = sorted((Path(__file__).parent / "clusters").glob("*.tar.xz"))
 assert ARCHIVES, "there is no stored cluster"
 MIB = 1 << 20
+BACKUP = "backups/stored"
 WITHOUT_DISK_COPY = ("3aa9d76", "d67501b3", "f8b42e9d")
 
 
@@ -64,6 +67,9 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
     cluster, expected = stored
     answers = expected["answers"] + expected["later"]
     assert not (cluster.folder / METADATA[2] / "sled").exists()
+    if expected["level"] >= 10:
+        # The cluster keeps the old shards of a recoding only for a backup that it sees.
+        shutil.copytree(cluster.folder / "kept/backup", cluster.folder / METADATA[0] / BACKUP)
     start(cluster, *SERVERS)
     assert cluster.json("metadata", "level")["level"] == expected["level"]
     rows_are_equal(cluster)
@@ -73,12 +79,17 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
     if expected["level"] >= 9:
         directory_admits(cluster, expected)
         replication_is_remembered(cluster, expected)
+    if expected["level"] >= 10:
+        has_all_layouts(cluster, answers)
 
     raise_level(cluster)
     is_answered(cluster, answers)
     written = write(cluster, expected)
     if "media" in expected:
         written += finish_transfers(cluster, expected)
+    if expected["level"] >= 10:
+        finish_recoding(cluster)
+        cancel_waiting_list(cluster, expected)
     cluster.stop()
 
     start(cluster, *SERVERS)
@@ -100,7 +111,8 @@ def test_stored_parity_replaces_a_disk(stored):
 
 def test_a_stored_backup_is_restored(stored):
     """Method: all metadata servers are lost. Each kind of kept key opens the backup in a rehearsal,
-    and the newest kind in the restore.
+    and the newest kind in the restore. From level 10 on, the backup is older than the move of the
+    slots, and than a recoding.
     """
     cluster, expected = stored
     for name in METADATA:
@@ -127,6 +139,8 @@ def test_a_stored_backup_is_restored(stored):
 
     is_answered(cluster, expected["answers"])
     assert cluster.client("ada").list_objects_v2(Bucket="later")["KeyCount"] == 0
+    if expected["level"] >= 10:
+        assert stat(cluster, "recoded")["bucket"]["profile_text"] == "2+1"
     refusal = cluster.ask("leaver", "s3", "list_buckets", {}).get("Error")
     assert refusal == ("InvalidAccessKeyId" if has_access_list else None)
     evidence_holds(cluster, expected)
@@ -160,6 +174,8 @@ def test_a_stored_copy_on_the_disks_is_restored(stored):
     assert cluster.ask("leaver", "s3", "list_buckets", {}) == {"Error": "InvalidAccessKeyId"}
     evidence_holds(cluster, expected)
     directory_admits(cluster, expected)
+    if expected["level"] >= 10:
+        has_all_layouts(cluster, answers)
     cluster.run("metadata", "release")
     raise_level(cluster)
     is_answered(cluster, unchanged(answers) + write(cluster, expected))
@@ -197,7 +213,13 @@ def deploy(cluster: Cluster, action: str, *options: str) -> str:
 
 def start(cluster: Cluster, *servers: str):
     cluster.start(*servers)
-    cluster.until_it_works("status")
+
+    def is_whole() -> None:
+        # The exit code also asks for a recovery key, which the first releases did not have.
+        status = cluster.attempt("status", "--json")
+        assert json.loads(status.stdout or "{}").get("whole"), status
+
+    eventually(is_whole)
 
 
 def raise_level(cluster: Cluster):
@@ -284,10 +306,62 @@ def evidence_holds(cluster: Cluster, expected: dict):
     for file in ("receipt.json", "new-receipt.json"):
         said = cluster.run("destroy", "verify", kept / file, *authority)
         assert "order 17" in said and "bucket doomed" in said, said
+    if expected["level"] >= 10:
+        receipt = cluster.run("destroy", "receipt", expected["takedown"])
+        (kept / "new-list-receipt.json").write_text(receipt)
+        for file in ("list-receipt.json", "new-list-receipt.json"):
+            said = cluster.run("destroy", "verify", kept / file, *authority)
+            assert "1 erased, 1 NOT FOUND, 1 OUTSTANDING" in said, said
+            assert "it is equal to the record" in said, said
+
+
+def stat(cluster: Cluster, bucket: str) -> dict[str, Any]:
+    return dict(cluster.json("bucket", "stat", bucket)[0])
+
+
+def has_all_layouts(cluster: Cluster, answers: list[dict[str, Any]]) -> None:
+    """The answers read two chunks, both cuts, recoded shards and moved slots."""
+    buckets = ("chunks", "segments", "even", "recoded", "queued")
+    reads = [it["request"]["arguments"] for it in answers if "Body" in it["response"]]
+    assert {it["Bucket"] for it in reads if "Range" not in it} >= set(buckets)
+    assert {it["Bucket"] for it in reads if "Range" in it} >= set(buckets)
+    chunks, segments, even, recoded, _ = (stat(cluster, bucket) for bucket in buckets)
+    assert chunks["objects"] == 1 and chunks["bytes"] > CHUNK
+    assert even["bytes"] == segments["bytes"]
+    assert even["space"]["stored"] < segments["space"]["stored"]
+    # At 1+2, each of three shards is as long as the object.
+    assert recoded["space"]["stored"] > 3 * recoded["bytes"]
+    # Disk 4 came after the objects. Only moves have given it the slots and shards of disk 2.
+    slots = {it["disk"]: it["slots"] for it in cluster.json("rebalance", "status")["disks"]}
+    shards = {it["disk"]: it["shards"] for it in cluster.json("disk", "ls")}
+    assert sorted(slots) == [1, 3, 4] and slots[4] > 0 and shards[4] > len(buckets)
+
+
+def finish_recoding(cluster: Cluster) -> None:
+    """This build recodes the object that the release has queued."""
+    recoding = cluster.json("recode", "status")["summary"]
+    assert (recoding["waits"], recoding["progress"]["left"]) == ("paused", 1)
+    assert recoding["retired"]["blobs"] == 1
+    before = stat(cluster, "queued")["space"]["stored"]
+    cluster.run("repair", "resume")
+
+    def is_cut_evenly() -> None:
+        assert stat(cluster, "queued")["space"]["stored"] < before
+
+    eventually(is_cut_evenly)
+
+
+def cancel_waiting_list(cluster: Cluster, expected: dict[str, Any]) -> None:
+    number = expected["waiting_takedown"]
+    (waiting,) = (it for it in cluster.json("destroy", "status") if it["number"] == number)
+    assert "Waiting" in waiting["stage"] and waiting["list"]["records"] == 1
+    cluster.run("destroy", "cancel", number)
 
 
 def directory_admits(cluster: Cluster, expected: dict):
-    """The stored directory gives a token its role and its label."""
+    """The stored directory gives a token its role and its label. From level 10 on, that is the
+    label of the person's earlier job, and not that of the first rule.
+    """
     session = cluster.client("ada", "sts").assume_role_with_web_identity(**expected["sign_in"])
     cluster.keys["ann"] = {
         "aws_access_key_id": session["Credentials"]["AccessKeyId"],
