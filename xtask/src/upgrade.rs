@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Earlier builds. Each is upgraded to this build while it serves.
-const EARLIER: [&str; 5] = [
+const EARLIER: [&str; 6] = [
     // The last build that knows only feature level 1. Its formats differ most from this build's.
     "3cfde5608ae29609ed89ef9cb7d2f90031e687d4",
     // Version 0.1.0, of level 6.
@@ -24,6 +24,8 @@ const EARLIER: [&str; 5] = [
     "f8b42e9d16abeecbd82a0fd539b6629f07232e3e",
     // Version 0.4.0, of level 9.
     "1439f4bd33512ac8c0e2a62a04c95e30bffaa3c4",
+    // Version 0.5.0, of level 10.
+    "0fc6fb19503100a8bc135b0b6d191acca2f3871b",
 ];
 
 /// The tests that open and restore the clusters in `tests/stored/`. The program must be built.

@@ -19,6 +19,8 @@ use tokio::task::block_in_place;
 const BUCKET: &str = "upgraded";
 /// From this level on, a new cluster with a recovery key copies its metadata to the disks.
 const DISK_COPY_LEVEL: u64 = 9;
+/// From this level on, small objects may have even shards.
+const EVEN_CUT_LEVEL: u64 = 10;
 
 /// The cluster's feature level, and the highest level that one of its servers knows. `None` if the leader's build is
 /// from before feature levels.
@@ -37,6 +39,12 @@ fn refused(cluster: &Joined, arguments: &[&str], why: &str) {
         !refused.status.success() && message.contains(why),
         "{message}"
     );
+}
+
+/// Whether everything serves. The exit code of `status` also asks for a recovery key, which the first builds do not have.
+fn is_whole(cluster: &Joined) -> bool {
+    let status = cluster.attempt(&["status", "--json"]).unwrap();
+    serde_json::from_slice::<Value>(&status.stdout).is_ok_and(|status| status["whole"] == true)
 }
 
 /// Lists the bucket with one object a page, from the gateways in turn.
@@ -96,6 +104,7 @@ fn upgrade(server: &mut Server, program: &Path) {
 /// back to the earlier build and forward again, without a failed request. New features are refused until every server
 /// knows them and an operator has raised the feature level. Then they work, and the rows of all servers are equal.
 /// A recovery key opens the backup that the earlier build has written. A copy on the disks that it has begun goes on.
+/// Both builds write and read even shards, if the earlier one knows them.
 /// Method: clients that never retry write, read, compare and list all the time, through a gateway of each build. The
 /// client of the earlier gateway ends before that is restarted, as if a load balancer had moved it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,6 +119,11 @@ async fn servers_of_two_builds_work_as_one_cluster() {
     support::put(&client, BUCKET, "small", content(110_000))
         .await
         .unwrap();
+    let recode = |cut| ["recode", "start", BUCKET, "--cut", cut, "--wait"];
+    let is_even = levels(&cluster).is_some_and(|(level, _)| level >= EVEN_CUT_LEVEL);
+    if is_even {
+        block_in_place(|| cluster.command(&recode("even"))).unwrap();
+    }
     let old_backup = back_up(&cluster, "old");
     let has_disk_copy = levels(&cluster).is_some_and(|(level, _)| level >= DISK_COPY_LEVEL);
     let old_key = has_disk_copy.then(|| new_recovery_key(&cluster, "recovery.key"));
@@ -123,7 +137,7 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         busy.after(20);
         copy_goes_on(&cluster);
         cluster.commands_become(&newer);
-        cluster.command(&["status"]).unwrap();
+        assert!(is_whole(&cluster));
         let checked = cluster.attempt(&["policy", "check"]).unwrap();
         assert!(checked.stdout.ends_with(b"findings: 0\n"), "{checked:?}");
         let steps = [
@@ -154,9 +168,7 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         for at in 0..cluster.storage.len() {
             upgrade(&mut cluster.storage[at], &newer);
             // As `strongroom upgrade` does.
-            wait_until("all disks serve", SOON, || {
-                cluster.attempt(&["status"]).unwrap().status.success()
-            });
+            wait_until("all disks serve", SOON, || is_whole(&cluster));
             busy.after(20);
             further_busy.after(20);
         }
@@ -169,9 +181,9 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         upgrade(&mut cluster.gateway, &newer);
         cluster.find_gateway().unwrap();
         let (level, highest) = levels(&cluster).unwrap();
-        let even = ["recode", "start", BUCKET, "--cut", "even", "--wait"];
+        let other_cut = recode(if is_even { "segments" } else { "even" });
         let later: [(u64, &[&str]); 3] = [
-            (10, &even),
+            (EVEN_CUT_LEVEL, &other_cut),
             (2, &["metadata", "audit"]),
             (4, &["metadata", "time", "add", "3d", "--reason", "moved"]),
         ];
@@ -185,7 +197,7 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         );
         cluster.command(&["metadata", "raise"]).unwrap();
         assert_eq!(levels(&cluster), Some((highest, highest)));
-        cluster.command(&even).unwrap();
+        cluster.command(&other_cut).unwrap();
         wait_until("the rows are compared", SOON, || {
             let audit = cluster.attempt(&["metadata", "audit", "--json"]).unwrap();
             audit.status.success()
