@@ -194,6 +194,7 @@ impl Command {
 }
 
 fn main() -> ExitCode {
+    host::process_end::forbid_core_dumps();
     let exit = start().unwrap_or_else(|error| {
         eprintln!("strongroom: {}", named(&format!("{error:#}")));
         match is_unknown_label(&error) || error.is::<UnknownServer>() {

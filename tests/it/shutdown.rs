@@ -1,4 +1,4 @@
-//! SIGTERM: the server finishes running requests, then stops.
+//! SIGTERM: the server finishes running requests, then stops. A crash leaves no memory on the disk.
 
 use crate::scheme::Scheme;
 use crate::support::{self, MIB};
@@ -12,6 +12,19 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use strongroom_tests::{Cluster, Content};
 use tokio::sync::mpsc;
+
+/// A crash writes no keys and no plaintext, whether the kernel makes a file of the dump or pipes it to a program.
+/// Method: the machine decides where dumps go, so the test reads what the kernel would go by.
+#[test]
+fn a_crash_dumps_no_memory() {
+    let cluster = Cluster::start("no-core").unwrap();
+    let read = |file| std::fs::read_to_string(format!("/proc/{}/{file}", cluster.pid())).unwrap();
+    assert_eq!(read("coredump_filter").trim(), "00000000");
+    let limits = read("limits");
+    let (_, core) = limits.split_once("Max core file size").unwrap();
+    let soft_and_hard: Vec<&str> = core.split_whitespace().take(2).collect();
+    assert_eq!(soft_and_hard, ["0", "0"]);
+}
 
 /// Without running requests, the server stops quickly with exit code 0, even if there are idle connections. The next
 /// start finds everything.

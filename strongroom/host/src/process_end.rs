@@ -1,8 +1,9 @@
 //! Ends the process with an exit code, while other threads may still be at work.
 //!
 //! An ordinary exit runs AWS-LC's destructor. If a thread then draws its first random bytes, as for a TLS handshake,
-//! AWS-LC aborts. A command that has done its work would seem to have failed, and a core dump would contain keys.
+//! AWS-LC aborts. A command that has done its work would seem to have failed.
 
+use rustix::process::{Resource, Rlimit, setrlimit};
 use std::io::Write;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,6 +30,20 @@ impl Exit {
             false => Self::NeedsAttention,
         }
     }
+}
+
+/// Keeps keys and plaintext off the disk if the process crashes. Container runtimes allow core dumps of any size.
+///
+/// Unlike `PR_SET_DUMPABLE`, this leaves `/proc/PID` and profilers to the process's user.
+pub fn forbid_core_dumps() {
+    let none = Rlimit {
+        current: Some(0),
+        maximum: Some(0),
+    };
+    // A sandbox may refuse either of the two, and each keeps the memory out of a core file.
+    let _ = setrlimit(Resource::Core, none);
+    // The kernel ignores the limit where it pipes dumps to a program: see core(5).
+    let _ = std::fs::write("/proc/self/coredump_filter", "0");
 }
 
 /// Starts a thread that the command need not wait for, such as a request to a server that may be silent.
