@@ -127,6 +127,29 @@ fn replication_is_confined_like_a_server() {
     assert!(!REPLICATION.contains(WRITABLE));
 }
 
+/// Replication runs as the servers' user, so its unit hides every place where they may keep disks or backups.
+#[test]
+fn replication_sees_no_folder_of_a_server() {
+    let places = |unit: &'static str, name: &str| -> Vec<&str> {
+        let lists = unit.lines().filter_map(|line| line.strip_prefix(name));
+        lists.flat_map(str::split_whitespace).collect()
+    };
+    let hidden = places(REPLICATION, "InaccessiblePaths=");
+    for (name, unit) in ROLES {
+        for place in places(unit, WRITABLE) {
+            assert!(hidden.contains(&place), "{name}: {place}");
+        }
+    }
+}
+
+/// No server's memory goes to swap.
+#[test]
+fn servers_are_not_swapped() {
+    for unit in ROLES.map(|(_, unit)| unit).into_iter().chain([UNIT]) {
+        assert!(unit.lines().any(|line| line == "MemorySwapMax=0"));
+    }
+}
+
 /// The service starts after its disks are mounted, and also if one of them is missing. The unit sets what the service
 /// needs where io_uring is forbidden.
 #[test]
@@ -168,8 +191,8 @@ fn containers_may_use_io_uring() {
     }
 }
 
-/// The unit's command line and environment start a cluster as a user that owns only the data folder. SIGTERM stops it
-/// cleanly.
+/// The unit's command line and environment start a cluster as a user that owns only the data folder. It backs up its
+/// metadata every day. SIGTERM stops it cleanly.
 /// Method: run ExecStart with other paths and free ports, as `nobody` if the test may change users.
 #[test]
 fn the_units_command_line_runs() {
@@ -186,10 +209,10 @@ fn the_units_command_line_runs() {
     service.env_clear().current_dir(&state).stdin(Stdio::null());
     let mut addresses = 0;
     for variable in setting("Environment") {
-        let (name, address) = variable.split_once('=').unwrap();
-        assert!(address.contains(':'), "{name} is an address");
-        service.env(name, "127.0.0.1:0");
-        addresses += 1;
+        let (name, value) = variable.split_once('=').unwrap();
+        let is_address = value.contains(':');
+        service.env(name, if is_address { "127.0.0.1:0" } else { value });
+        addresses += usize::from(is_address);
     }
     assert_eq!(addresses, 3);
     if is_root() {
@@ -212,6 +235,8 @@ fn the_units_command_line_runs() {
     started.expect("it says ready");
     assert!(ended.success(), "{ended}");
     assert!(state.join("root.key").is_file());
+    let keys = fs::read_to_string(state.join("metadata-0/metadata.toml")).unwrap();
+    assert!(keys.contains("backup_hours = 24"), "{keys}");
 }
 
 /// The values of a setting in the unit, in order.

@@ -54,7 +54,7 @@ pub struct MetadataArgs {
     /// The folder in which backups of the metadata are written [default: `backups` in the server's folder]
     #[arg(long, value_name = "DIR", env = "STRONGROOM_BACKUPS")]
     pub backups: Option<PathBuf>,
-    /// Hours after which the leader writes the next backup by itself; 0: never [default: 0; `strongroom init` sets 24]
+    /// Hours after which the leader writes the next backup by itself; 0: never [default: 24; in `dev` 0]
     #[arg(long, value_name = "HOURS", env = "STRONGROOM_BACKUP_HOURS")]
     pub backup_hours: Option<u32>,
     /// How many of these backups stay [default: 7]
@@ -107,6 +107,9 @@ pub struct MetadataArgs {
     pub audit_s3: Option<String>,
 }
 
+/// The default of `backup_hours` for a server with a configuration file.
+pub(super) const BACKUP_HOURS: u32 = 24;
+
 impl MetadataArgs {
     /// The keys that are the same on every server.
     pub fn from_settings(settings: ServerSettings) -> Self {
@@ -114,7 +117,7 @@ impl MetadataArgs {
             profile: Some(settings.profile),
             abandoned_after_seconds: Some(settings.abandoned_after_seconds),
             reclaim_after_seconds: Some(settings.reclaim_after_seconds),
-            backup_hours: Some(24),
+            backup_hours: Some(BACKUP_HOURS),
             ..Self::default()
         }
     }
@@ -122,7 +125,7 @@ impl MetadataArgs {
     /// The values of the keys that are also settings of the cluster.
     pub(crate) fn setting_values(&self) -> Result<SettingValues> {
         let mut values = SettingValues::default();
-        // Without its key, a server makes no backups.
+        // `dev` makes no backups unless it is asked to.
         values.set(Setting::BACKUP_HOURS, SettingValue::Never);
         let keys = toml::Table::try_from(self).context("encoding the keys")?;
         for &setting in Setting::ALL {

@@ -1,7 +1,7 @@
 //! Configuration of a metadata server.
 
 use super::audit_sinks::{ArchiveConfig, SyslogConfig};
-use super::metadata_args::MetadataArgs;
+use super::metadata_args::{BACKUP_HOURS, MetadataArgs};
 use super::process_config::required;
 use super::shared_settings::SharedSettings;
 use crate::backup::s3_backups::S3Place;
@@ -40,7 +40,13 @@ pub struct MetadataSettings {
 impl MetadataSettings {
     /// Reads the configuration file. `keys` take precedence over it.
     pub fn read(file: Option<&Path>, keys: MetadataArgs) -> Result<Self> {
-        Self::check(keys.or(read_config(file)?))
+        let mut settings = Self::check(keys.or(read_config(file)?))?;
+        // `dev` has no file.
+        if file.is_some() {
+            let keys = &mut settings.shared.keys;
+            keys.backup_hours.get_or_insert(BACKUP_HOURS);
+        }
+        Ok(settings)
     }
 
     fn check(mut keys: MetadataArgs) -> Result<Self> {
