@@ -54,6 +54,25 @@ def test_an_older_version_arrives_and_the_mirror_stays(halls):
     assert bodies(b, "older") == {"key": b"second"}
 
 
+def test_a_mirror_that_media_have_begun_gets_the_older_versions(halls):
+    a, b = halls
+    fill(a, "seeded", {"key": b"first"})
+    for version, body in (("v1", b"second"), ("v2", b"third")):
+        a.run(f"strongroom dataset tag s3://seeded {version}")
+        a.s3.put_object(Bucket="seeded", Key="key", Body=body)
+    carry(a, b, "seeded", "v2")
+    a.both("strongroom site approve hall-b seeded --replicate")
+    replicate(a, b, "seeded")
+    assert (bodies(b, "seeded"), bodies(b, "seeded--v1")) == ({"key": b"third"}, {"key": b"first"})
+    check = f"strongroom dataset failover-check s3://seeded {b.target()}"
+    assert "the mirror is ready" in a.run(check)
+
+    # What the other site has removed stays removed, and the check says so.
+    b.run("strongroom dataset rm s3://seeded v1")
+    replicate(a, b, "seeded")
+    assert "would lack data set versions: v1" in a.run(check, code=1)
+
+
 def test_one_bad_object_stops_nothing_else_and_is_tried_again(halls):
     a, b = halls
     mirrored(a, b, "mixed", {"own": b"earlier"})

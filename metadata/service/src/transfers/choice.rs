@@ -1,10 +1,12 @@
 //! Chooses the version that a transfer carries, and the one that it is the difference from.
 
 use super::refused;
-use messages::metadata::MetadataError;
+use messages::metadata::{AUTOMATIC_VERSIONS, MetadataError};
 use metadata_state::feature_level;
 use metadata_state::queries::changes::first_after;
-use metadata_state::queries::transfers::{exports_of, permission, protection, versions_of_bucket};
+use metadata_state::queries::transfers::{
+    exports_of, permission, protection, received_by, versions_of_bucket,
+};
 use metadata_state::queries::unsent::left_by;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{AUTOMATIC, DatasetRow, ExportRow, MIRRORS};
@@ -54,9 +56,9 @@ fn is_base_of(base: &DatasetRow, version: &DatasetRow) -> bool {
         && (base.prefix.is_none() || base.prefix == version.prefix)
 }
 
-/// The base is the newest version that both sides have. Named versions that an earlier round has skipped come first. The
-/// versions after the base follow in order, then the bucket itself. Without `shown`, that is sent even if nothing has
-/// changed.
+/// The base is the newest version that both sides have. Older named versions come first, if an earlier round has skipped
+/// them, or if the site never had them, as when media have begun the mirror. The versions after the base follow in order,
+/// then the bucket itself. Without `shown`, that is sent even if nothing has changed.
 pub(super) fn choose_next(
     store: &Store,
     bucket: BucketId,
@@ -94,6 +96,8 @@ pub(super) fn choose_next(
         })))
     };
     let is_guarded = feature_level::of_namespace(store)? >= feature_level::GUARDED_MIRRORS;
+    // A site that has sent to this bucket may have removed the versions that it lacks.
+    let is_only_receiver = received_by(store, bucket, allowed.site.identity.cluster)?.is_empty();
     let is_missing = |it: &&(BucketId, DatasetRow)| {
         let identity = identity(it);
         !known.contains(&identity) && !skipped.contains(&identity)
@@ -110,7 +114,9 @@ pub(super) fn choose_next(
             && sent().all(|row| {
                 row.record.is_continuous && !row.is_automatic && row.record.confirmed.is_none()
             });
-        if is_guarded && was_skipped {
+        let is_named = version.name.version_number() <= Some(AUTOMATIC_VERSIONS);
+        let was_never_there = is_named && is_only_receiver && sent().next().is_none();
+        if is_guarded && (was_skipped || was_never_there) {
             return Ok(Ok(Some(Choice {
                 dataset: Some(*id),
                 base: base

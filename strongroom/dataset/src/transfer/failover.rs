@@ -8,6 +8,7 @@ use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, persist, refusal};
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
+use messages::metadata::AUTOMATIC_VERSIONS;
 use serde_json::json;
 
 /// A bucket at one site, as it is now.
@@ -152,6 +153,7 @@ impl Standing {
         newer
             .into_iter()
             .chain(left_out(&shown))
+            .chain(missing_versions(sender, mirror))
             .chain(unerased(&sender.transfers).or_else(|| unerased(&mirror.transfers)))
             .chain(sent.lacking_in(own))
             .collect()
@@ -177,6 +179,23 @@ pub(super) fn own_gaps(transfers: &Transfers) -> Vec<String> {
         .chain(unerased(transfers))
         .chain(protection)
         .collect()
+}
+
+/// The named versions that only the sender has.
+fn missing_versions(sender: &Side, mirror: &Side) -> Option<String> {
+    let is_there = |sent: &Version| {
+        mirror
+            .versions
+            .iter()
+            .any(|it| it.identity == sent.identity)
+    };
+    let missing: Vec<String> = (sender.versions.iter())
+        .filter(|it| !is_there(it))
+        .filter_map(|it| it.name.rsplit_once("--v")?.1.parse::<u32>().ok())
+        .filter(|number| *number <= AUTOMATIC_VERSIONS)
+        .map(|number| format!("v{number}"))
+        .collect();
+    (!missing.is_empty()).then(|| format!("data set versions: {}", missing.join(", ")))
 }
 
 fn unerased(transfers: &Transfers) -> Option<String> {
