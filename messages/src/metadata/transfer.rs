@@ -324,6 +324,9 @@ pub struct ReplicationLag {
     pub seconds: u64,
     /// Of the first [`Self::MAX_COUNTED`] objects that it lacks.
     pub bytes: u64,
+    /// It lacks further objects, which `bytes` does not count.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub lacks_more: bool,
     /// The age of the last news from the mirror. The other figures know nothing later. `None`: there was none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contact_seconds: Option<u64>,

@@ -110,6 +110,7 @@ fn lag() -> ReplicationLag {
         site: "north".into(),
         seconds: 60,
         bytes: 5 << 30,
+        lacks_more: false,
         contact_seconds: None,
         is_lost: false,
     }

@@ -7,12 +7,18 @@ use messages::sites::SitesHealth;
 /// Replication that lags longer needs somebody. The alert in `deploy/prometheus/` has the same limit.
 const LONG_LAG_SECONDS: u64 = 900;
 
+/// The bytes that a site lacks. Of a long backlog, only the beginning is counted.
+pub fn lag_size(bytes: u64, lacks_more: bool) -> String {
+    let more = if lacks_more { "at least " } else { "" };
+    format!("{more}{}", size(bytes))
+}
+
 pub(crate) fn lines(health: &SitesHealth) -> Vec<String> {
     let lags = health.lags.iter().map(|lag| {
         format!(
             "site     {} lacks {} and {} s of {}{}",
             lag.site,
-            size(lag.bytes),
+            lag_size(lag.bytes, lag.lacks_more),
             lag.seconds,
             lag.bucket,
             contact_text(lag.contact_seconds, lag.is_lost)

@@ -86,7 +86,7 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
             .find(|it| it.site == lag.site)
             .unwrap_or(&none);
         json!({
-            "site": lag.site, "lag_seconds": lag.seconds, "lag_bytes": lag.bytes,
+            "site": lag.site, "lag_seconds": lag.seconds, "lag_bytes": lag.bytes, "lacks_more": lag.lacks_more,
             "contact_seconds": lag.contact_seconds, "mirror_lost": lag.is_lost,
             "left_out": left_out.count, "first_left_out": left_out.first.iter().map(object).collect::<Vec<_>>(),
         })

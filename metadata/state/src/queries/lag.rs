@@ -35,13 +35,14 @@ fn lag(rows: &impl Rows, approval: ExportApproval) -> Result<ReplicationLag, Sto
     let confirmed = newest_confirmed(&ledger, &site);
     let shown = contact.map_or(confirmed.and_then(|row| row.revision), |it| it.revision);
     let is_lost = shown.is_none() && confirmed.is_some();
-    let (mut first_ms, mut bytes) = (None, 0_u64);
+    let (mut first_ms, mut bytes, mut lacks_more) = (None, 0_u64, false);
     if let Some(revision) = shown {
         first_ms = changes::first_after(rows, bucket, revision)?;
-        for row in changes::after(rows, bucket, ARRIVAL, revision).take(ReplicationLag::MAX_COUNTED)
-        {
+        let mut arrivals = changes::after(rows, bucket, ARRIVAL, revision);
+        for row in arrivals.by_ref().take(ReplicationLag::MAX_COUNTED) {
             bytes = bytes.saturating_add(row?.bytes);
         }
+        lacks_more = arrivals.next().transpose()?.is_some();
         for row in confirmed
             .into_iter()
             .flat_map(|it| unsent::left_by(rows, it))
@@ -64,7 +65,54 @@ fn lag(rows: &impl Rows, approval: ExportApproval) -> Result<ReplicationLag, Sto
         site,
         seconds: first_ms.map_or(0, |ms| age(ms).max(1)),
         bytes,
+        lacks_more,
         contact_seconds: contact.map(|it| age(it.at_ms)),
         is_lost,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Store;
+    use crate::tables::{CHANGES, ChangeRow, ContactRow};
+    use messages::sites::ExportScope;
+    use types::{BucketId, Label};
+
+    /// A backlog that is too long to count is not shown as a short one.
+    #[test]
+    fn a_lag_says_when_it_has_stopped_counting() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open(folder.path()).unwrap();
+        let (mut txn, bucket, site) = (store.begin(), BucketId::new(1), "north".to_owned());
+        let counted = ReplicationLag::MAX_COUNTED as u64;
+        let change = ChangeRow {
+            key: "key".to_owned().try_into().unwrap(),
+            at_ms: 0,
+            bytes: 1,
+        };
+        for revision in 1..=counted + 1 {
+            CHANGES.put(&mut txn, &(bucket, ARRIVAL, revision), &change);
+        }
+        let approval = ExportApproval {
+            scope: ExportScope {
+                bucket,
+                site: site.clone(),
+                label: Label::default(),
+                version: None,
+            },
+            operators: [1, 2],
+            since_ms: 0,
+        };
+        for (shown, lacks_more) in [(0, true), (1, false)] {
+            let contact = ContactRow {
+                at_ms: 0,
+                revision: Some(shown),
+                since_ms: 0,
+            };
+            CONTACTS.put(&mut txn, &(bucket, site.clone()), &contact);
+            let lag = lag(&txn, approval.clone()).unwrap();
+            assert_eq!((lag.bytes, lag.lacks_more), (counted, lacks_more));
+        }
+    }
 }

@@ -277,7 +277,7 @@ fn transfers_json(transfers: &BucketTransfers) -> Value {
     let lags = transfers
         .replications
         .iter()
-        .map(|it| json!({ "site": it.site, "lag_seconds": it.seconds, "lag_bytes": it.bytes }));
+        .map(|it| json!({ "site": it.site, "lag_seconds": it.seconds, "lag_bytes": it.bytes, "lacks_more": it.lacks_more }));
     json!({
         "exports": exports.collect::<Vec<_>>(),
         "replications": lags.collect::<Vec<_>>(),

@@ -8,10 +8,9 @@ use anyhow::{Result, ensure};
 use cli::client::s3_client::S3Client;
 use cli::output::display::{printable, table};
 use cli::output::json_text::write_json;
-use cluster_status::sites::contact_text;
+use cluster_status::sites::{contact_text, lag_size};
 use host::date::{now, parse_moment};
 use host::duration::readable_duration;
-use host::size::size;
 use host::stdout::write_line;
 use messages::metadata::Protection;
 use reqwest::Method;
@@ -40,6 +39,7 @@ pub(super) struct Lag {
     pub(super) site: String,
     lag_seconds: u64,
     lag_bytes: u64,
+    lacks_more: bool,
     contact_seconds: Option<u64>,
     mirror_lost: bool,
     pub(super) left_out: u64,
@@ -67,7 +67,7 @@ impl Lag {
     pub(super) fn text(&self) -> String {
         let (site, bytes, age) = (
             &self.site,
-            size(self.lag_bytes),
+            lag_size(self.lag_bytes, self.lacks_more),
             readable_duration(self.lag_seconds * 1000),
         );
         let contact = contact_text(self.contact_seconds, self.mirror_lost);

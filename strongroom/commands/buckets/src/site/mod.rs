@@ -12,9 +12,8 @@ use cli::client::label_names::{LabelArg, names_at};
 use cli::output::display::table;
 use cli::output::json_text::{write_done, write_json};
 use client::RemoteMetadata;
-use cluster_status::sites::contact_text;
+use cluster_status::sites::{contact_text, lag_size};
 use host::duration::{exact_duration, parse_duration, readable_duration};
-use host::size::size;
 use host::stdout::write_line;
 use introduction::Introduction;
 use messages::destruction::DestructionTarget;
@@ -342,7 +341,7 @@ fn list(cluster: &Cluster) -> Result<()> {
             _ if bucket.label != scope.label => "void: the bucket has another label now".to_owned(),
             Some(lag) => format!(
                 "lacks {} of the last {}{}",
-                size(lag.bytes),
+                lag_size(lag.bytes, lag.lacks_more),
                 readable_duration(lag.seconds * 1000),
                 contact_text(lag.contact_seconds, lag.is_lost)
             ),

@@ -120,9 +120,9 @@ const EXPORTS = [
   },
 ]
 
-const lag = ({ site, lag_bytes, lag_seconds }) => [
+const lag = ({ site, lag_bytes, lacks_more, lag_seconds }) => [
   `Replicated to ${site}`,
-  `lacks ${bytes(lag_bytes)} of the last ${duration(lag_seconds)}`,
+  `lacks ${lacks_more ? 'at least ' : ''}${bytes(lag_bytes)} of the last ${duration(lag_seconds)}`,
 ]
 
 function one(name) {
