@@ -344,6 +344,7 @@ impl Joined {
         let more = more.map(|disk| format!("disk-{disk}"));
         let disks = std::iter::once("disk".to_owned()).chain(more);
         let disks: Vec<String> = disks.map(|disk| text(&home.join(disk))).collect();
+        disks.iter().try_for_each(fs::create_dir_all)?;
         let machine = self.data_machine(self.storage.len());
         let listen = format!("{}:{}", self.host(machine), free_ports(1)?.port());
         let further = ["--listen", &listen, "--disks", &disks.join(",")];
