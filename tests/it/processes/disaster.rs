@@ -234,6 +234,13 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
         &shares[0],
         &shares[1],
     ]);
+    let await_ring = |ring: u32| {
+        wait_until("the ring key is new", SOON, || {
+            json(hall, &["recovery", "status"])["keys"]["ring"] == ring
+        });
+    };
+    // The shares replace the key that `apply` has made.
+    await_ring(2);
     let config = hall.folder.join("a/metadata/metadata.toml");
     fs::write(
         &config,
@@ -263,9 +270,7 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
     ]);
     let file = describe(hall, &["b", "c", "d"], "");
     assert_settings(hall, &["b", "c", "d"]);
-    wait_until("the ring key is new", SOON, || {
-        json(hall, &["recovery", "status"])["keys"]["ring"] == 2
-    });
+    await_ring(3);
     wait_for_copy(hall);
     read_until_moved(&s3, &far_away, "700").await;
     hall.run(&["audit", "verify"]);

@@ -42,7 +42,6 @@ async fn the_page_makes_a_secure_cluster() {
     let follow = |heading: &str| shell(hall, &block(hall, heading, "sh"));
     follow("Protect the metadata");
     follow("Make the cluster");
-    follow("Make a recovery key");
     follow("Add a second operator");
     follow("Add the first user");
     wait_for_copy(hall);
@@ -117,10 +116,12 @@ fn assert_secrets_are_protected(hall: &Hall) {
             "{name} serves http"
         );
     }
+    let id = &json(hall, &["recovery", "status"])["keys"]["recovery_key"];
+    let recovery_key = format!("safe/recovery-{}.key", id.as_str().unwrap());
     for secret in [
         "operator/operator.pem",
         "second/operator.pem",
-        "safe/recovery.key",
+        &recovery_key,
         "alice.key",
         "home/vault-token",
         "home/.aws/credentials",
