@@ -20,6 +20,7 @@ Verbs. Bodies travel in files, whose paths are absolute; `upload` is how this cl
     set_tags bucket key tags  tags bucket key -> {name: value}
     presign bucket key -> URL to get it by                         presign_put bucket key -> URL to put it by
     sync folder bucket prefix check folder bucket prefix           sync_down bucket prefix folder
+    between_buckets how source target: `cp`, `mv` or `sync` from BUCKET/KEY or BUCKET/PREFIX/ to another
     samples bucket keys -> [[name, SHA-256], …] of the files in tar shards
 """
 

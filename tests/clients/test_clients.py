@@ -287,6 +287,30 @@ def test_sync(client, reference, bucket, tmp_path):
         assert (down / name).read_bytes() == (up / name).read_bytes(), name
 
 
+@pytest.mark.verbs("between_buckets")
+def test_between_buckets(client, reference, bucket, make):
+    """Small and large objects are copied, moved and synchronised on the server, within a bucket and into another."""
+    other = f"{bucket}-other"
+    reference.create_bucket(Bucket=other)
+    bodies = {"a b": make(100 * KIB).read_bytes(), "large": make(LARGE).read_bytes()}
+    for name, body in bodies.items():
+        reference.put_object(Bucket=bucket, Key=f"first/{name}", Body=body, Metadata=METADATA, Tagging="set=kitti")
+        client.between_buckets(how="mv", source=f"{bucket}/first/{name}", target=f"{bucket}/set/{name}")
+    client.between_buckets(how="cp", source=f"{bucket}/set/", target=f"{other}/copied/")
+    client.between_buckets(how="sync", source=f"{bucket}/set/", target=f"{other}/synced/")
+    client.between_buckets(how="mv", source=f"{bucket}/set/", target=f"{other}/moved/")
+    assert keys_of(reference, bucket) == []
+    copies = {f"{prefix}/{name}": bodies[name] for prefix in ("copied", "moved", "synced") for name in bodies}
+    assert keys_of(reference, other) == list(copies)
+    for key, body in copies.items():
+        assert body_of(reference, other, key) == body, key
+        # Version 1 of the AWS CLI leaves both behind when it copies in parts.
+        if len(body) < LARGE or not client.version.startswith("1."):
+            assert reference.head_object(Bucket=other, Key=key)["Metadata"] == METADATA, key
+            assert reference.get_object_tagging(Bucket=other, Key=key)["TagSet"] == [{"Key": "set", "Value": "kitti"}]
+    assert parts_of(reference, other, "moved/large") > 1
+
+
 @pytest.mark.verbs("samples")
 def test_samples(client, reference, bucket):
     """Every sample of a set of tar shards is read, and none twice."""

@@ -1,25 +1,19 @@
-"""The AWS command line: `s3 cp|sync|rm`, and `s3api` for what those cannot say."""
+"""The AWS command line, version 1 or 2: `s3 cp|mv|sync|rm`, and `s3api` for what those cannot say."""
 
 import json
 import os
 
 from adapter import ENDPOINT, WORK, Failed, command, refused, serve
 
-# As a steward would: small parts, so that a file of the scenario needs several.
-CONFIG = """[default]
-s3 =
-  addressing_style = path
-  signature_version = s3v4
-  multipart_threshold = 8MB
-  multipart_chunksize = 5MB
-  max_concurrent_requests = 4
-"""
 os.environ["AWS_CONFIG_FILE"] = str(WORK / "config")
-(WORK / "config").write_text(CONFIG)
 os.environ["AWS_MAX_ATTEMPTS"] = "1"
 os.environ["AWS_PAGER"] = ""
 
 aws = command("aws")
+VERSION = aws("--version").split()[0].split("/")[1]
+# Version 1 presigns with Signature Version 2 unless it is told otherwise. Version 2 runs at its defaults.
+if VERSION.startswith("1."):
+    (WORK / "config").write_text("[default]\ns3 =\n  signature_version = s3v4\n")
 
 
 def s3(verb, *words, **options):
@@ -116,5 +110,9 @@ class AwsCli:
     def sync_down(self, bucket, prefix, folder):
         s3("sync", "--no-progress", f"s3://{bucket}/{prefix}", folder)
 
+    def between_buckets(self, how, source, target):
+        recursive = [] if how == "sync" or not source.endswith("/") else ["--recursive"]
+        s3(how, "--no-progress", *recursive, f"s3://{source}", f"s3://{target}")
 
-serve(aws("--version").split()[0].split("/")[1], AwsCli())
+
+serve(VERSION, AwsCli())

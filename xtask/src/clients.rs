@@ -13,7 +13,7 @@
 use crate::python::{Python, quietly};
 use crate::s3_tests::kept;
 use crate::workspace::Workspace;
-use crate::{build, go, npm, report, test_run};
+use crate::{build, conda, go, npm, report, test_run};
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -21,6 +21,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use strongroom_tests::Cluster;
+
+const AWS_CLI_2: &str = "awscli=2.36.47";
 
 /// Where a client is installed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +39,8 @@ enum Home {
     Cargo,
     /// Built by Go's compiler.
     Go,
+    /// From conda-forge, because PyPI has only version 1 of the AWS CLI.
+    AwsCli2,
 }
 
 struct Client {
@@ -44,9 +48,10 @@ struct Client {
     home: Home,
 }
 
-const CLIENTS: [Client; 17] = [
+const CLIENTS: [Client; 18] = [
     client("boto3", Home::Suite),
     client("awscli", Home::Suite),
+    client("awscli2", Home::AwsCli2),
     client("s5cmd", Home::Suite),
     client("rclone", Home::Suite),
     client("pyarrow", Home::Suite),
@@ -181,6 +186,13 @@ fn installed(workspace: &Workspace, suite: &Python, home: Home) -> Result<Start>
             let environment = Python::create(folder(workspace).join(name), &requirements)?;
             Ok(python(environment.path_of("python"), scripts))
         }
+        Home::AwsCli2 => {
+            let interpreter = aws_cli_2(workspace)?.join("bin/python");
+            // The adapter runs the `aws` beside its interpreter.
+            Ok(Box::new(move |_| {
+                vec![interpreter.clone(), scripts.join("with_awscli.py")]
+            }))
+        }
         Home::Node => {
             let node = folder(workspace).join("node");
             npm::install(&scripts, &["with_javascript.mjs"], &node)?;
@@ -199,4 +211,9 @@ fn installed(workspace: &Workspace, suite: &Python, home: Home) -> Result<Start>
             }))
         }
     }
+}
+
+/// Installs version 2 of the AWS CLI, and returns its environment.
+fn aws_cli_2(workspace: &Workspace) -> Result<PathBuf> {
+    conda::environment(workspace.target(), "awscli", &[AWS_CLI_2])
 }

@@ -36,7 +36,11 @@ const COLUMNS: [(&str, &str); 19] = [
     ("presign", "a presigned URL"),
 ];
 /// Operations that only some clients have.
-const MORE: [(&str, &str); 2] = [
+const MORE: [(&str, &str); 3] = [
+    (
+        "between_buckets",
+        "copy, move and synchronise between buckets",
+    ),
     (
         "sync",
         "synchronise a folder, and check it where the client can",

@@ -166,6 +166,7 @@ static KEYS: &[GivenKey] = &[
     key("s3:x-amz-grant-write", GRANTS, OF_UPLOAD),
     key("s3:x-amz-grant-write-acp", GRANTS, OF_UPLOAD),
     key("s3:x-amz-metadata-directive", WRITES, Level7),
+    key("s3:x-amz-object-annotation-directive", WRITES, Level7),
     key("s3:x-amz-object-ownership", NEW_BUCKETS, Level8),
     key("s3:x-amz-server-side-encryption", WRITES, OF_UPLOAD),
     key("s3:x-amz-server-side-encryption-aws-kms-key-id", WRITES, OF_UPLOAD),

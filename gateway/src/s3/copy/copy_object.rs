@@ -30,8 +30,8 @@ use crate::s3::protocol::encryption::{Method, is_named};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::response::{Response, WithHeaders, xml_with};
-use crate::s3::protocol::storage_class;
 use crate::s3::protocol::version_headers::version_text;
+use crate::s3::protocol::{ANNOTATION_DIRECTIVE, storage_class};
 use client::{ObjectHead, PutError, StoredObject};
 use messages::metadata::{LookupRange, Tags, Versioning, WriteCondition};
 use s3s::dto::{ETag, TimestampFormat};
@@ -93,7 +93,7 @@ pub(crate) async fn copy(call: &Call) -> S3Result<Response> {
     let mut requested = RequestedObject::created_by(request)?;
     requested.change = requested
         .change
-        .with_headers(request, &[METADATA_DIRECTIVE])
+        .with_headers(request, &[METADATA_DIRECTIVE, ANNOTATION_DIRECTIVE])
         .with(COPY_SOURCE, Some(source.path()));
     let target = CopyTarget {
         condition: creation_condition(request)?,

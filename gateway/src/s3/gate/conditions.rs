@@ -21,11 +21,12 @@ pub(super) const EXISTING_TAGS: &str = "s3:existingobjecttag/";
 /// Begin the keys that describe a [`Change`].
 pub(super) const CHANGE_KEYS: [&str; 3] = ["s3:x-amz-", "s3:requestobjecttag", "s3:object-lock-"];
 /// Begin AWS's keys that are named like a header.
-const AWS_HEADER_KEYS: [&str; 8] = [
+const AWS_HEADER_KEYS: [&str; 9] = [
     "x-amz-acl",
     "x-amz-copy-source",
     "x-amz-grant-",
     "x-amz-metadata-directive",
+    "x-amz-object-annotation-directive",
     "x-amz-object-ownership",
     "x-amz-server-side-encryption",
     "x-amz-storage-class",

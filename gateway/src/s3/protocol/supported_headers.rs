@@ -186,8 +186,14 @@ pub(super) const IGNORED_HEADERS: [(&str, &[&str]); 4] = [
     ("x-amz-tagging-directive", MULTIPART_OPERATIONS),
 ];
 
-/// Accepted with the one value that asks for what always happens.
+/// Says whether a copy gets the annotations of its source.
+pub(crate) const ANNOTATION_DIRECTIVE: &str = "x-amz-object-annotation-directive";
+
+/// Accepted with the values that ask for what always happens.
 pub(super) const ALLOWED_VALUES: &[(&str, &str)] = &[
+    // No object has annotations, so a copy has all those of its source, and none.
+    (ANNOTATION_DIRECTIVE, "COPY"),
+    (ANNOTATION_DIRECTIVE, "EXCLUDE"),
     ("x-amz-server-side-encryption", "AES256"),
     ("x-amz-storage-class", "STANDARD"),
     ("x-amz-checksum-type", "FULL_OBJECT"),
