@@ -1,6 +1,8 @@
-//! The table of all operations, ours and S3's. The first row that fits a request answers it.
+//! The table of all operations, ours and S3's. [`selection`] finds the row that answers a request.
 //!
 //! An operation that is added here needs a row in the table of `tests/it/gate/`, or that test fails.
+
+mod selection;
 
 use super::bucket::{
     audit_report, buckets, create, digests, known_settings, label, list, list_versions,
@@ -13,14 +15,12 @@ use super::multipart::{complete_upload, upload_part, uploads};
 use super::object::{
     acl, delete, get_object, lock, object_attributes, put_object, redaction, tagging,
 };
-use super::protocol::methods::not_allowed;
-use super::protocol::request::Request;
 use super::protocol::response::Response;
 use super::transfer;
 use super::{batch, dataset};
 use futures::future::BoxFuture;
 use http::Method;
-use s3s::{S3ErrorCode, S3Result, s3_error};
+use s3s::S3Result;
 
 /// Makes a list of rows: name, method, what is addressed, what selects it, and its function.
 macro_rules! operations {
@@ -149,21 +149,6 @@ static SETTINGS: &[Operation] = settings! {
     WEBSITE:              "website"             GetBucketWebsite PutBucketWebsite DeleteBucketWebsite;
 };
 
-/// What selects the operations of S3 that are not implemented.
-static NOT_IMPLEMENTED: [(Option<Method>, Addressed, &str); 11] = [
-    (None, Addressed::Bucket, "metadataAnnotationTable"),
-    (None, Addressed::Bucket, "metadataConfiguration"),
-    (None, Addressed::Bucket, "metadataInventoryTable"),
-    (None, Addressed::Bucket, "metadataJournalTable"),
-    (None, Addressed::Bucket, "metadataTable"),
-    (None, Addressed::Bucket, "session"),
-    (None, Addressed::Object, "annotation"),
-    (Some(Method::PUT), Addressed::Object, "encryption"),
-    (Some(Method::PUT), Addressed::Object, "renameObject"),
-    (Some(Method::POST), Addressed::Object, "restore"),
-    (Some(Method::POST), Addressed::Object, "select"),
-];
-
 /// A row of the table.
 pub(super) struct Operation {
     /// As metrics and the audit call it.
@@ -187,77 +172,20 @@ enum Addressed {
 
 /// The names of all operations, as metrics and the audit have them.
 pub fn operation_names() -> impl Iterator<Item = &'static str> {
-    SETTINGS
-        .iter()
-        .chain(OPERATIONS)
-        .map(|operation| operation.name)
+    rows().map(|operation| operation.name)
+}
+
+/// The first row that fits a request answers it.
+fn rows() -> impl Iterator<Item = &'static Operation> {
+    SETTINGS.iter().chain(OPERATIONS)
 }
 
 impl Operation {
-    /// The operation that a request asks for. `is_form`: its object comes from a form.
-    pub(super) fn of(request: &Request, is_form: bool) -> S3Result<&'static Self> {
-        let (method, target) = (&request.parts.method, &request.target);
-        let on = match (&target.bucket, &target.key) {
-            _ if is_form => Addressed::Form,
-            (None, _) => Addressed::Service,
-            (Some(_), None) => Addressed::Bucket,
-            (Some(_), Some(_)) => Addressed::Object,
-        };
-        let has = |selector: &&str| match selector.split_once('=') {
-            Some((name, value)) => request.query.get(name) == Some(value),
-            None if *selector == COPY => request.headers().contains_key(COPY),
-            None => request.query.has(selector),
-        };
-        let mut missing = NOT_IMPLEMENTED
-            .iter()
-            .filter(|(only, at, _)| *at == on && only.as_ref().is_none_or(|only| only == method));
-        if let Some((_, _, name)) = missing.find(|(_, _, name)| request.query.has(name)) {
-            return Err(s3_error!(
-                NotImplemented,
-                "The operations with ?{name} are not implemented."
-            ));
-        }
-        let mut rows = SETTINGS.iter().chain(OPERATIONS);
-        let found =
-            rows.find(|row| row.on == on && row.method == method && row.selectors.iter().all(has));
-        found.ok_or_else(|| match on {
-            Addressed::Bucket if method == Method::POST => S3ErrorCode::PreconditionFailed.into(),
-            Addressed::Service => not_allowed("GET"),
-            _ => not_allowed("GET, HEAD, PUT, DELETE"),
-        })
-    }
-
     /// The parameters without a value that select it. Those with a value only choose the form of the answer.
     pub(super) fn parameters(&self) -> impl Iterator<Item = &'static str> {
         self.selectors
             .iter()
             .copied()
             .filter(|selector| *selector != COPY && !selector.contains('='))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// No row hides a later one, so every operation can be reached.
-    /// Method: for each row, the request with exactly what selects it.
-    #[test]
-    fn every_row_answers_its_request() {
-        for row in SETTINGS.iter().chain(OPERATIONS) {
-            let path = match row.on {
-                Addressed::Service => "/",
-                Addressed::Bucket => "/bucket",
-                Addressed::Object | Addressed::Form => "/bucket/key",
-            };
-            let (copy, parameters): (Vec<&str>, Vec<&str>) =
-                row.selectors.iter().partition(|it| **it == COPY);
-            let headers: Vec<_> = copy.into_iter().map(|name| (name, "a/b")).collect();
-            let mut request =
-                Request::example(&format!("{path}?{}", parameters.join("&")), &headers);
-            request.parts.method = row.method.clone();
-            let found = Operation::of(&request, row.on == Addressed::Form);
-            assert_eq!(found.ok().map(|found| found.name), Some(row.name));
-        }
     }
 }

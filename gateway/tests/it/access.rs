@@ -149,6 +149,29 @@ async fn presigned_urls_do_what_was_signed() {
     assert_eq!(stored.header("x-amz-meta-a"), Some("1"));
 }
 
+/// An operation that S3 adds later changes nothing, and is not answered with the object or the listing.
+/// Method: each method on an object, on an empty bucket and on a missing one, with each way to name an operation.
+#[tokio::test]
+async fn unknown_operations_are_not_taken_for_others() {
+    let world = World::new().await;
+    let at = world.address;
+    for path in ["/bucket", "/empty"] {
+        ask("PUT", path).send(at).await;
+    }
+    ask("PUT", "/bucket/key").body("old").send(at).await;
+    for method in ["GET", "HEAD", "PUT", "DELETE"] {
+        for path in ["/bucket/key", "/empty", "/missing"] {
+            for (name, value) in [("something-new", ""), ("x-id", "SomethingNew")] {
+                let reply = ask(method, path).query(name, value).send(at).await;
+                assert_eq!(reply.status, 501, "{method} {path}?{name}");
+            }
+        }
+    }
+    assert_eq!(ask("GET", "/bucket/key").send(at).await.text(), "old");
+    let buckets = ask("GET", "/").send(at).await;
+    assert_eq!(buckets.all("Name"), ["bucket", "empty"]);
+}
+
 /// Operations that are not implemented are answered `NotImplemented`.
 /// Method: several operations and subresources.
 #[tokio::test]

@@ -34,7 +34,7 @@ async fn any_region_is_served() {
     ] {
         let by = |ask| signed_for(region, ask);
         let put = by(ask("PUT", "/bucket/a%20b+c%2Fd")
-            .query("x-id", "a b+c&d")
+            .query("x-note", "a b+c&d")
             .body("hello"));
         let put = put.header("x-amz-meta-a", " b  c ");
         assert_eq!(put.send(at).await.status, 200, "{region}");

@@ -129,17 +129,14 @@ fn parameters(target: &Target, upload: &str) -> Vec<Case> {
             "400 MalformedXML",
             "400 MalformedACLError",
             "400 MalformedPolicy",
-            "409 BucketAlreadyOwnedByYou",
             "400 InvalidArgument",
         ];
-        if name != "nonsense" {
-            cases.push(Case::signed(
-                target,
-                &format!("sub-resource {name}"),
-                &ask,
-                expected,
-            ));
-        }
+        cases.push(Case::signed(
+            target,
+            &format!("sub-resource {name}"),
+            &ask,
+            expected,
+        ));
     }
     cases
 }

@@ -14,7 +14,6 @@ pub(crate) mod error;
 pub(crate) mod error_message;
 pub(crate) mod headers;
 pub(crate) mod lock;
-pub(crate) mod methods;
 pub(crate) mod ownership;
 pub(crate) mod paging;
 pub(crate) mod part_number;

@@ -8,21 +8,18 @@
 
 use super::acl::{ACL_HEADER, CannedAcl, GRANT_PREFIX};
 use super::request::Request;
+use super::storage_class;
 use super::supported_headers::{
-    ACL_OPERATIONS, ALLOWED_HEADERS, ALLOWED_PREFIXES, ALLOWED_VALUES, BUCKET_SUBRESOURCES,
-    ENCRYPTION_HEADER, HEADERS_BY_OPERATION, IGNORED_HEADERS, LISTINGS, SUBRESOURCES,
-    WHOLE_OPERATIONS,
+    ACL_OPERATIONS, ALLOWED_HEADERS, ALLOWED_PREFIXES, ALLOWED_VALUES, ENCRYPTION_HEADER,
+    HEADERS_BY_OPERATION, IGNORED_HEADERS,
 };
-use super::{methods, storage_class};
-use crate::error_details::invalid_argument;
 use crate::query::Query;
 use http::HeaderMap;
 use s3s::{S3Result, s3_error};
 
 /// Checks a request for the operation with this name.
 pub(crate) fn check(operation: &str, request: &Request) -> S3Result<()> {
-    check_headers(operation, request.headers())?;
-    check_query(operation, &request.query)
+    check_headers(operation, request.headers())
 }
 
 /// Refuses what needs a signature whatever a policy allows, as on S3.
@@ -81,43 +78,6 @@ fn check_headers(operation: &str, headers: &HeaderMap) -> S3Result<()> {
             return Err(s3_error!(
                 NotImplemented,
                 "The header {name} asks for something that is not implemented."
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Refuses a subresource of an operation on the whole object or bucket.
-fn check_query(operation: &str, query: &Query) -> S3Result<()> {
-    let changes_whole = WHOLE_OPERATIONS.contains(&operation);
-    for (name, _) in query.pairs() {
-        if changes_whole && name == "partNumber" {
-            return Err(invalid_argument(
-                "partNumber",
-                "This operation does not accept partNumber without uploadId",
-            ));
-        }
-        let is_of_bucket =
-            operation.ends_with("Bucket") && BUCKET_SUBRESOURCES.contains(&name.as_str());
-        if changes_whole && (is_of_bucket || SUBRESOURCES.contains(&name.as_str())) {
-            return Err(methods::not_of_subresource(name));
-        }
-        if operation == "PutObject" && name == "batch" {
-            return Err(s3_error!(
-                InvalidRequest,
-                "A batch is sent to the bucket. The names in the tar are the whole keys."
-            ));
-        }
-        if operation == "GetObject" && LISTINGS.contains(&name.as_str()) {
-            return Err(s3_error!(
-                InvalidRequest,
-                "There is no such thing as the ?{name} sub-resource for a key"
-            ));
-        }
-        if name == "versionId" && matches!(operation, "PutObject" | "CopyObject") {
-            return Err(s3_error!(
-                InvalidArgument,
-                "This operation does not accept a version-id."
             ));
         }
     }
@@ -224,39 +184,6 @@ mod tests {
             assert_eq!(answer(check_headers(operation, &map)), "InvalidArgument");
         }
         assert_eq!(answer(check_headers("PutObject", &map)), "");
-    }
-
-    /// A request that names a subresource does not change the whole object or bucket.
-    /// Method: a table of operations and queries.
-    #[test]
-    fn subresources_are_not_the_whole() {
-        for (operation, text, expected) in [
-            ("PutObject", "x-id=PutObject", ""),
-            ("PutObject", "uploadId=5", "MethodNotAllowed"),
-            (
-                "PutObject",
-                "x-id=UploadPart&partNumber=5",
-                "InvalidArgument",
-            ),
-            ("UploadPart", "partNumber=5&uploadId=5", ""),
-            ("DeleteObject", "versionId=null", ""),
-            ("PutObject", "versionId=null", "InvalidArgument"),
-            ("CopyObject", "versionId=null", "InvalidArgument"),
-            ("DeleteObject", "acl", "MethodNotAllowed"),
-            ("DeleteObject", "%61cl=", "MethodNotAllowed"),
-            ("DeleteBucket", "", ""),
-            ("DeleteBucket", "label=SECRET", "MethodNotAllowed"),
-            ("DeleteBucket", "versioning", "MethodNotAllowed"),
-            ("GetObject", "partNumber=5", ""),
-            ("GetObject", "versions", "InvalidRequest"),
-            ("GetObject", "uploads", "InvalidRequest"),
-        ] {
-            assert_eq!(
-                answer(check_query(operation, &Query::parse(Some(text)))),
-                expected,
-                "{operation} {text}"
-            );
-        }
     }
 
     /// Lists are accepted where they are applied. Elsewhere one that shares something is refused, with another code than
