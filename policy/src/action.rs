@@ -42,16 +42,29 @@ replicateobject replicatetags restoreobject submitmultiregionaccesspointroutes t
 updatebucketmetadatainventorytableconfiguration updatebucketmetadatajournaltableconfiguration updatejobpriority \
 updatejobstatus updateobjectencryption updatestoragelensgroup";
 
+/// The same for those that builds before feature level 11 refuse, also in a stored policy.
+const LEVEL_11_ACTIONS: &str = "\
+allowvendedlogdeliveryforresource deleteobjectannotation deleteobjectversionannotation getbucketdefaultstorageclass \
+getincompleteupload getobjectannotation getobjectversionannotation getobjectversionannotationforreplication \
+listobjectannotations listobjectversionannotations putbucketdefaultstorageclass putobjectannotation \
+putobjectversionannotation replicateobjectannotation updateaccessgrantslocation \
+updatebucketmetadataannotationtableconfiguration";
+
 /// The names of all actions, in lower case.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    names_before_level_11().chain(LEVEL_11_ACTIONS.split(' '))
+}
+
+pub(crate) fn names_before_level_11() -> impl Iterator<Item = &'static str> {
     ACTIONS.split(' ')
 }
 
 /// Whether one of [`names`] is about an object, and not about a bucket or an account.
 pub(crate) fn is_on_object(name: &str) -> bool {
-    const OTHERS: [&str; 6] = [
+    const OTHERS: [&str; 7] = [
         "abortmultipartupload",
         "bypassgovernanceretention",
+        "getincompleteupload",
         "initiatereplication",
         "listmultipartuploadparts",
         "replicatedelete",

@@ -141,6 +141,12 @@ impl Policy {
         self.shared.names_version_alone
     }
 
+    /// Whether it names an action such as `s3:GetObjectAnnotation`. Builds that do not know feature level 11 cannot
+    /// read it.
+    pub fn names_level_11_action(&self) -> bool {
+        self.shared.names_level_11_action
+    }
+
     /// Whether a statement of a trust policy allows identities of the provider with this ARN to assume its role, under
     /// whatever conditions.
     pub fn may_admit_identities_of(&self, provider: &str) -> bool {

@@ -33,6 +33,8 @@ pub(crate) struct Shared {
     pub(crate) resources: PatternLists,
     /// Whether a bucket's policy has a resource that is in a data set version, and not in the bucket.
     pub(crate) names_version_alone: bool,
+    /// Whether a value of `Action` or `NotAction` matches only actions that were added at feature level 11.
+    pub(crate) names_level_11_action: bool,
 }
 
 /// A request, as statements see it.
@@ -132,7 +134,8 @@ fn parse(
             }
             "Action" | "NotAction" => {
                 let negated = element == "NotAction";
-                let any_of = parse_actions(node, kind, keys).within(element)?;
+                let (any_of, has_new) = parse_actions(node, kind, keys).within(element)?;
+                shared.names_level_11_action |= has_new;
                 let list = PatternList { negated, any_of };
                 set(&mut actions, list, "Action and NotAction")?;
             }
@@ -203,16 +206,17 @@ fn set<T>(slot: &mut Option<T>, value: T, elements: &str) -> Result<(), PolicyEr
     }
 }
 
+/// Also returns whether a value matches only actions that were added at feature level 11.
 fn parse_actions(
     node: Node,
     kind: PolicyKind<'_>,
     keys: &mut Keys,
-) -> Result<Vec<Pattern>, PolicyError> {
+) -> Result<(Vec<Pattern>, bool), PolicyError> {
     let syntax = Syntax {
         wildcards: true,
         variables: false,
     };
-    let mut actions = Vec::new();
+    let (mut actions, mut has_new) = (Vec::new(), false);
     for (at, text) in (1..).zip(node.texts()?) {
         let text = text.to_ascii_lowercase();
         if let Some(problem) = action_problem(&text, kind) {
@@ -220,11 +224,14 @@ fn parse_actions(
         }
         let pattern = Pattern::parse(&text, syntax, keys)?;
         if let Some(name) = text.strip_prefix("s3:")
-            && !exists(name, action::names())?
+            && !exists(name, action::names_before_level_11())?
         {
-            return Err(PolicyError::new(format!(
-                "value {at} matches no action of S3"
-            )));
+            if !exists(name, action::names())? {
+                return Err(PolicyError::new(format!(
+                    "value {at} matches no action of S3"
+                )));
+            }
+            has_new = true;
         }
         if kind == PolicyKind::Trust
             && !exists(
@@ -237,7 +244,7 @@ fn parse_actions(
         }
         actions.push(pattern);
     }
-    Ok(actions)
+    Ok((actions, has_new))
 }
 
 /// Whether any of these actions matches this pattern.

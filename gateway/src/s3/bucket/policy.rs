@@ -20,6 +20,8 @@ use types::text::decode_text;
 /// The feature level from which every gateway reads a policy that names a data set version. An earlier one would fail
 /// every request to the bucket.
 const VERSION_NAMES_LEVEL: u32 = 8;
+/// The same for a policy that names an action such as `s3:GetObjectAnnotation`.
+const NEW_ACTIONS_LEVEL: u32 = 11;
 
 /// The text of a policy.
 pub(super) fn text(document: &Document) -> S3Result<String> {
@@ -49,6 +51,12 @@ pub(super) async fn check(permit: &Permit<Whole>, text: &str) -> S3Result<()> {
         return Err(s3_error!(
             NotImplemented,
             "A bucket's policy can name a data set version from feature level {VERSION_NAMES_LEVEL} on. Ask the operator to finish the upgrade."
+        ));
+    }
+    if policy.names_level_11_action() && !permit.has_feature_level(NEW_ACTIONS_LEVEL).await? {
+        return Err(s3_error!(
+            NotImplemented,
+            "This policy names an action that gateways know from feature level {NEW_ACTIONS_LEVEL} on. Ask the operator to finish the upgrade."
         ));
     }
     if !policy.is_public() {
