@@ -134,6 +134,7 @@ static SETTINGS: &[Operation] = settings! {
     ACCELERATE:           "accelerate"          GetBucketAccelerateConfiguration PutBucketAccelerateConfiguration;
     ANALYTICS:            "analytics"           GetBucketAnalyticsConfiguration PutBucketAnalyticsConfiguration DeleteBucketAnalyticsConfiguration;
     CORS:                 "cors"                GetBucketCors PutBucketCors DeleteBucketCors;
+    DEFAULT_CLASS:        "default-storage-class" GetBucketDefaultStorageClass PutBucketDefaultStorageClass;
     ENCRYPTION:           "encryption"          GetBucketEncryption PutBucketEncryption DeleteBucketEncryption;
     INTELLIGENT_TIERING:  "intelligent-tiering" GetBucketIntelligentTieringConfiguration PutBucketIntelligentTieringConfiguration DeleteBucketIntelligentTieringConfiguration;
     INVENTORY:            "inventory"           GetBucketInventoryConfiguration PutBucketInventoryConfiguration DeleteBucketInventoryConfiguration;

@@ -1,7 +1,7 @@
 //! Documents with elements that the types of s3s do not have.
 
 use crate::checksum;
-use s3s::dto::{BucketInfo, ETag, LocationInfo, ServerSideEncryptionByDefault, Tag};
+use s3s::dto::{BucketInfo, ETag, LocationInfo, ServerSideEncryptionByDefault, Tag, Timestamp, TimestampFormat};
 use s3s::xml::{
     DeError, DeResult, Deserialize, DeserializeContent, Deserializer, SerResult, Serialize,
     Serializer,
@@ -23,6 +23,40 @@ impl<'xml> Deserialize<'xml> for AbacStatus {
         xml.named_element("AbacStatus", |xml| {
             xml.named_element("Status", Deserializer::content).map(Self)
         })
+    }
+}
+
+pub(crate) struct DefaultStorageClass(pub(crate) String);
+
+impl<'xml> Deserialize<'xml> for DefaultStorageClass {
+    fn deserialize(xml: &mut Deserializer<'xml>) -> DeResult<Self> {
+        xml.named_element("DefaultStorageClassConfiguration", |xml| {
+            xml.named_element("DefaultStorageClass", Deserializer::content)
+                .map(Self)
+        })
+    }
+}
+
+/// The document of PutObjectRetention.
+#[derive(Default)]
+pub(crate) struct RequestedRetention {
+    pub(crate) mode: Option<String>,
+    pub(crate) until: Option<Timestamp>,
+    pub(crate) event_hold: Option<String>,
+}
+
+impl<'xml> Deserialize<'xml> for RequestedRetention {
+    fn deserialize(xml: &mut Deserializer<'xml>) -> DeResult<Self> {
+        let mut read = Self::default();
+        xml.named_element("Retention", |xml| {
+            xml.for_each_element(|xml, name| match name {
+                b"Mode" => set(&mut read.mode, xml.content()?),
+                b"RetainUntilDate" => set(&mut read.until, xml.timestamp(TimestampFormat::DateTime)?),
+                b"EventHold" => set(&mut read.event_hold, xml.content()?),
+                _ => Err(DeError::UnexpectedTagName),
+            })
+        })?;
+        Ok(read)
     }
 }
 

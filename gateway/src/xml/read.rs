@@ -5,7 +5,7 @@
 //! compared with its [schema](super::schema), and its CDATA sections are rewritten as text.
 
 use super::escape;
-use super::schema::Schema;
+use super::schema::{NOT_IMPLEMENTED, Schema};
 use quick_xml::Reader;
 use quick_xml::events::Event;
 use s3s::xml::{Deserialize, Deserializer};
@@ -20,6 +20,7 @@ const MAX_TAGS: usize = 1 << 17;
 ///
 /// # Errors
 /// `MalformedXML`: it is not a document of this type, or has text or an element in the wrong place.
+/// `NotImplemented`: it has an element that asks for something that does not exist here.
 pub(crate) fn parse<T: for<'xml> Deserialize<'xml>>(bytes: &[u8]) -> S3Result<T> {
     let text = utf8(bytes)?;
     // Other control characters are accepted although XML does not allow them, because SDKs send them in the keys that
@@ -82,6 +83,12 @@ impl Place {
         match self.open.last() {
             None => self.schema = Schema::of_root(name),
             Some((_, Some(children))) if children.split(' ').any(|child| child == name) => {}
+            Some(_) if NOT_IMPLEMENTED.contains(&name) => {
+                return Err(s3_error!(
+                    NotImplemented,
+                    "The element {name} asks for something that is not implemented."
+                ));
+            }
             Some((parent, children)) => {
                 let allowed = match children {
                     None => "only text".to_owned(),

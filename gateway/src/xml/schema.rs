@@ -21,6 +21,15 @@ impl Schema {
     }
 }
 
+/// Elements of S3 that ask for something that is not implemented, whatever they contain.
+pub(super) const NOT_IMPLEMENTED: [&str; 5] = [
+    "DefaultEventHold",
+    "EventHoldDuration",
+    "InvocationRole",
+    "Not",
+    "UseSourceMultiRegionKey",
+];
+
 const TAG: (&str, &str) = ("Tag", "Key Value");
 const GRANT: (&str, &str) = ("Grant", "Grantee Permission");
 const GRANTEE: (&str, &str) = ("Grantee", "DisplayName EmailAddress ID URI");
@@ -57,6 +66,7 @@ const SCHEMAS: &[&[(&str, &str)]] = &[
         ("Bucket", "DataRedundancy Type"),
         ("Tags", "Tag"), TAG,
     ],
+    &[("DefaultStorageClassConfiguration", "DefaultStorageClass")],
     &[("Delete", "Object Quiet"), ("Object", "Key VersionId ETag LastModifiedTime Size")],
     &[("LegalHold", "Status")],
     &[
@@ -110,7 +120,7 @@ const SCHEMAS: &[&[(&str, &str)]] = &[
         ("EventThreshold", "Minutes"),
     ],
     &[("RequestPaymentConfiguration", "Payer")],
-    &[("Retention", "Mode RetainUntilDate")],
+    &[("Retention", "Mode RetainUntilDate EventHold")],
     &[
         ("ServerSideEncryptionConfiguration", "Rule"),
         ("Rule", "ApplyServerSideEncryptionByDefault BucketKeyEnabled BlockedEncryptionTypes"),

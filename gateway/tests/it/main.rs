@@ -35,6 +35,7 @@ mod memory_log;
 mod metadata;
 mod misplaced_xml;
 mod multipart;
+mod newer_api;
 mod non_interference;
 mod notifications;
 mod object;

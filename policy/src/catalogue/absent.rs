@@ -19,7 +19,7 @@ s3:annotation-prefix s3:BucketTag/ s3:DataAccessPointAccount s3:DataAccessPointA
 s3:destinationRegion s3:ExistingJobOperation s3:ExistingJobPriority s3:InventoryAccessibleOptionalFields \
 s3:isReplicationPauseRequest s3:JobSuspendedCause s3:logType s3:max-annotation-results s3:object-lock-event-hold \
 s3:object-lock-event-hold-duration-days s3:RequestJobOperation s3:RequestJobPriority s3:resourceArnBeingAuthorized \
-s3:x-amz-bucket-namespace s3:x-amz-object-if-match saml:aud saml:cn \
+s3:x-amz-object-if-match saml:aud saml:cn \
 saml:commonName saml:doc saml:eduorghomepageuri saml:eduorgidentityauthnpolicyuri saml:eduorglegalname \
 saml:eduorgsuperioruri saml:eduorgwhitepagesuri saml:edupersonaffiliation saml:edupersonassurance \
 saml:edupersonentitlement saml:edupersonnickname saml:edupersonorgdn saml:edupersonorgunitdn \

@@ -158,6 +158,7 @@ static KEYS: &[GivenKey] = &[
     key("s3:TlsVersion", S3, Level8),
     key("s3:versionid", Objects, Level7),
     key("s3:x-amz-acl", GRANTS, OF_UPLOAD),
+    key("s3:x-amz-bucket-namespace", NEW_BUCKETS, Level7),
     key("s3:x-amz-content-sha256", S3, Level7),
     key("s3:x-amz-copy-source", WRITES, Level7),
     key("s3:x-amz-grant-full-control", GRANTS, OF_UPLOAD),

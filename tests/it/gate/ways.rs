@@ -173,6 +173,8 @@ pub(super) const SETTINGS: &[Way] = &[
     fixed("PutBucketAnalyticsConfiguration",           "PUT /{b}?analytics&id=a").body("<AnalyticsConfiguration/>").answers(OFF),
     fixed("GetBucketAnalyticsConfiguration",           "GET /{b}?analytics"),
     fixed("DeleteBucketAnalyticsConfiguration",        "DELETE /{b}?analytics&id=a").answers(NONE),
+    fixed("PutBucketDefaultStorageClass",              "PUT /{b}?default-storage-class").body(DEFAULT_CLASS),
+    fixed("GetBucketDefaultStorageClass",              "GET /{b}?default-storage-class"),
     fixed("PutBucketIntelligentTieringConfiguration",  "PUT /{b}?intelligent-tiering&id=a").body("<IntelligentTieringConfiguration/>").answers(OFF),
     fixed("GetBucketIntelligentTieringConfiguration",  "GET /{b}?intelligent-tiering"),
     fixed("DeleteBucketIntelligentTieringConfiguration", "DELETE /{b}?intelligent-tiering&id=a").answers(NONE),
@@ -259,6 +261,8 @@ const OBJECT_LOCK: &str = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</
 const PUBLIC_ACCESS: &str = "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>";
 const ACCELERATION: &str =
     "<AccelerateConfiguration><Status>Suspended</Status></AccelerateConfiguration>";
+const DEFAULT_CLASS: &str = "<DefaultStorageClassConfiguration><DefaultStorageClass>STANDARD</DefaultStorageClass>\
+    </DefaultStorageClassConfiguration>";
 const REPLICATION: &str = "<ReplicationConfiguration><Role>role</Role><Rule><Status>Enabled</Status>\
     <Destination><Bucket>arn:aws:s3:::other</Bucket></Destination></Rule></ReplicationConfiguration>";
 const PAYMENT: &str =

@@ -8,6 +8,7 @@ use crate::auth::caller::Caller;
 use crate::auth::region::{DEFAULT_REGION, is_here};
 use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Change, Permit, Whole};
+use crate::s3::protocol::BUCKET_NAMESPACE;
 use crate::s3::protocol::acl::RequestedAcl;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::ownership::{self, ObjectOwnership};
@@ -106,7 +107,7 @@ impl NewBucket {
         );
         let change = change
             .with_headers(request, &ACL_HEADERS)
-            .with_headers(request, &[OWNERSHIP_HEADER]);
+            .with_headers(request, &[OWNERSHIP_HEADER, BUCKET_NAMESPACE]);
         let ownership = match request.header(OWNERSHIP_HEADER)? {
             Some(named) => ObjectOwnership::parse(named)
                 .ok_or_else(|| s3_error!(InvalidArgument, "There is no such object ownership."))?,

@@ -2,12 +2,14 @@
 //! message says what is off, and what to use instead.
 
 use crate::s3::protocol::document::Document;
-use crate::xml::documents::AbacStatus;
+use crate::xml::documents::{AbacStatus, DefaultStorageClass};
 use s3s::dto::{
     AccelerateConfiguration, BucketLoggingStatus, ReplicationConfiguration,
     RequestPaymentConfiguration, WebsiteConfiguration,
 };
 use s3s::{S3Error, S3ErrorCode, S3Result};
+
+const TIERING_IS_OFF: &str = "Intelligent tiering is off. Lifecycle rules move objects to spinning disks.";
 
 /// Accepts `Disabled`.
 pub(crate) fn check_abac(document: &Document) -> S3Result<()> {
@@ -25,6 +27,15 @@ pub(crate) fn check_acceleration(document: &Document) -> S3Result<()> {
     accept(
         only(status, "Suspended", "Enabled")?,
         "Transfer acceleration is off. Send requests to the gateway that is nearest to you.",
+    )
+}
+
+/// Accepts `STANDARD`.
+pub(crate) fn check_default_class(document: &Document) -> S3Result<()> {
+    let DefaultStorageClass(class) = document.parse()?;
+    accept(
+        only(Some(&class), "STANDARD", "INTELLIGENT_TIERING")?,
+        TIERING_IS_OFF,
     )
 }
 
@@ -90,10 +101,7 @@ pub(crate) fn refuse_metrics(_: &Document) -> S3Result<()> {
 
 /// Accepts nothing.
 pub(crate) fn refuse_tiering(_: &Document) -> S3Result<()> {
-    accept(
-        false,
-        "Intelligent tiering is off. Lifecycle rules move objects to spinning disks.",
-    )
+    accept(false, TIERING_IS_OFF)
 }
 
 /// Whether a value is the one that holds here. `other` is the other value of S3.

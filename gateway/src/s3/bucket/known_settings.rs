@@ -39,6 +39,16 @@ pub(crate) static CORS: Setting = Setting::new(
 )
 .stored(BucketSetting::Cors, cors_rules::check);
 
+pub(crate) static DEFAULT_CLASS: Setting = Setting::new(
+    "s3:GetBucketDefaultStorageClass",
+    "s3:PutBucketDefaultStorageClass",
+    UnsetAnswer::Document(
+        "DefaultStorageClassConfiguration",
+        "<DefaultStorageClass>STANDARD</DefaultStorageClass>",
+    ),
+)
+.fixed(fixed_settings::check_default_class);
+
 /// Every object is encrypted by AES-256, whatever a bucket's setting says. S3 has the same default.
 pub(crate) static ENCRYPTION: Setting = Setting::new("s3:GetEncryptionConfiguration", "s3:PutEncryptionConfiguration", UnsetAnswer::Document(
             "ServerSideEncryptionConfiguration",

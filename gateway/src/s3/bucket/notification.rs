@@ -24,13 +24,15 @@ const EVENTS: [&str; 11] = [
     "s3:ObjectTagging:Delete",
 ];
 /// Other kinds of events on S3.
-const OTHER_EVENTS: [&str; 8] = [
+const OTHER_EVENTS: [&str; 10] = [
     "s3:IntelligentTiering",
     "s3:LifecycleExpiration:",
     "s3:LifecycleTransition",
+    "s3:MultipartUpload:",
     "s3:ObjectAcl:",
     "s3:ObjectAnnotation:",
     "s3:ObjectRestore:",
+    "s3:ObjectRetention:",
     "s3:ReducedRedundancyLostObject",
     "s3:Replication:",
 ];

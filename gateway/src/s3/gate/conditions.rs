@@ -21,8 +21,9 @@ pub(super) const EXISTING_TAGS: &str = "s3:existingobjecttag/";
 /// Begin the keys that describe a [`Change`].
 pub(super) const CHANGE_KEYS: [&str; 3] = ["s3:x-amz-", "s3:requestobjecttag", "s3:object-lock-"];
 /// Begin AWS's keys that are named like a header.
-const AWS_HEADER_KEYS: [&str; 9] = [
+const AWS_HEADER_KEYS: [&str; 10] = [
     "x-amz-acl",
+    "x-amz-bucket-namespace",
     "x-amz-copy-source",
     "x-amz-grant-",
     "x-amz-metadata-directive",

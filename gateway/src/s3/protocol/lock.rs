@@ -3,9 +3,10 @@
 use super::headers::exact_wall_time;
 use super::request::Request;
 use crate::error_details::invalid_argument;
+use crate::xml::documents::RequestedRetention;
 use messages::metadata::{LegalHold, ObjectLock, Retention, RetentionMode};
-use s3s::dto::{ObjectLockRetention, Timestamp, TimestampFormat};
-use s3s::{S3ErrorCode, S3Result};
+use s3s::dto::{Timestamp, TimestampFormat};
+use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::time::SystemTime;
 
 pub(crate) const MODE: &str = "x-amz-object-lock-mode";
@@ -48,10 +49,21 @@ pub(crate) fn requested_lock(request: &Request) -> S3Result<ObjectLock> {
 }
 
 /// Reads the retention in a document. `None`: the document is empty.
-pub(crate) fn parse_retention(document: &ObjectLockRetention) -> S3Result<Option<Retention>> {
-    let retention = match (&document.mode, &document.retain_until_date) {
-        (None, None) => return Ok(None),
-        (Some(mode), Some(until)) => parse_mode(mode.as_str()).map(|mode| Retention {
+pub(crate) fn parse_retention(document: &RequestedRetention) -> S3Result<Option<Retention>> {
+    match document.event_hold.as_deref() {
+        None | Some("OFF") => {}
+        Some("ON") => {
+            return Err(s3_error!(
+                NotImplemented,
+                "Event holds are not implemented. Use a legal hold."
+            ));
+        }
+        Some(_) => return Err(S3ErrorCode::MalformedXML.into()),
+    }
+    let retention = match (&document.mode, &document.until) {
+        // A document that only ends an event hold must not remove the retention.
+        (None, None) if document.event_hold.is_none() => return Ok(None),
+        (Some(mode), Some(until)) => parse_mode(mode).map(|mode| Retention {
             mode,
             until: exact_wall_time(until),
         }),

@@ -28,4 +28,4 @@ pub(crate) mod version;
 pub(crate) mod version_headers;
 pub(crate) mod virtual_host;
 
-pub(crate) use supported_headers::{ANNOTATION_DIRECTIVE, SMALLEST_TRANSITION};
+pub(crate) use supported_headers::{ANNOTATION_DIRECTIVE, BUCKET_NAMESPACE, SMALLEST_TRANSITION};

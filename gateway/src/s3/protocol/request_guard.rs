@@ -44,9 +44,6 @@ pub(crate) fn check_anonymous(operation: &str, query: &Query) -> S3Result<()> {
 }
 
 fn check_headers(operation: &str, headers: &HeaderMap) -> S3Result<()> {
-    // An upload always has the metadata of its request, so REPLACE is what happens anyway. COPY would need a source.
-    let directive = headers.get("x-amz-metadata-directive");
-    let replaces = operation == "PutObject" && directive.is_some_and(|kept| kept == "REPLACE");
     for (name, value) in headers {
         let name = name.as_str();
         if name == ACL_HEADER || name.starts_with(GRANT_PREFIX) {
@@ -69,8 +66,7 @@ fn check_headers(operation: &str, headers: &HeaderMap) -> S3Result<()> {
                 .any(|(known, operations)| *known == name && operations.contains(&operation))
             || ALLOWED_VALUES
                 .iter()
-                .any(|(known, only)| *known == name && value == only)
-            || replaces && name == "x-amz-metadata-directive";
+                .any(|(known, only)| *known == name && value == only);
         if name == storage_class::HEADER {
             storage_class::parse(value.to_str().unwrap_or_default())?;
         }
@@ -137,7 +133,12 @@ mod tests {
             ("x-amz-tagging", "a=b", ""),
             ("x-amz-metadata-directive", "REPLACE", ""),
             ("x-amz-metadata-directive", "COPY", "NotImplemented"),
+            ("x-amz-tagging-directive", "REPLACE", ""),
             ("x-amz-tagging-directive", "COPY", "NotImplemented"),
+            ("x-amz-object-lock-event-hold", "OFF", ""),
+            ("x-amz-object-lock-event-hold", "ON", "NotImplemented"),
+            ("x-amz-bucket-namespace", "global", ""),
+            ("x-amz-bucket-namespace", "account-regional", "NotImplemented"),
             ("x-amz-if-match-size", "5", "NotImplemented"),
             ("x-amz-grant-read", "id=x", ""),
             ("x-amz-object-lock-mode", "GOVERNANCE", ""),

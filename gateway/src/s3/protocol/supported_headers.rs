@@ -2,7 +2,7 @@
 //!
 //! [`request_guard`](super::request_guard) refuses all others.
 
-/// From which size on S3 moves objects to other storage classes. Only S3's default is accepted.
+/// From which size on S3 moves objects to other storage classes.
 pub(crate) const SMALLEST_TRANSITION: (&str, &str) = (
     "x-amz-transition-default-minimum-object-size",
     "all_storage_classes_128K",
@@ -140,6 +140,11 @@ pub(super) const HEADERS_BY_OPERATION: &[(&str, &[&str])] = &[
         &["PutBucketPolicy"],
     ),
     ("x-amz-object-ownership", &["CreateBucket"]),
+    // No test event is sent in either case.
+    (
+        "x-amz-skip-destination-validation",
+        &["PutBucketNotificationConfiguration"],
+    ),
 ];
 
 /// Says how a new object is encrypted.
@@ -189,6 +194,9 @@ pub(super) const IGNORED_HEADERS: [(&str, &[&str]); 4] = [
 /// Says whether a copy gets the annotations of its source.
 pub(crate) const ANNOTATION_DIRECTIVE: &str = "x-amz-object-annotation-directive";
 
+/// Says among which buckets the name of a new one is unique.
+pub(crate) const BUCKET_NAMESPACE: &str = "x-amz-bucket-namespace";
+
 /// Accepted with the values that ask for what always happens.
 pub(super) const ALLOWED_VALUES: &[(&str, &str)] = &[
     // No object has annotations, so a copy has all those of its source, and none.
@@ -198,7 +206,14 @@ pub(super) const ALLOWED_VALUES: &[(&str, &str)] = &[
     ("x-amz-storage-class", "STANDARD"),
     ("x-amz-checksum-type", "FULL_OBJECT"),
     ("x-amz-bucket-object-lock-enabled", "false"),
+    (BUCKET_NAMESPACE, "global"),
+    ("x-amz-object-lock-event-hold", "OFF"),
+    // An upload has the metadata and the tags of its request. COPY would need a source.
+    ("x-amz-metadata-directive", "REPLACE"),
+    ("x-amz-tagging-directive", "REPLACE"),
     SMALLEST_TRANSITION,
+    // It differs only for GLACIER and DEEP_ARCHIVE, which do not exist here.
+    (SMALLEST_TRANSITION.0, "varies_by_storage_class"),
 ];
 
 /// Operations that set an access control list.
