@@ -1,8 +1,8 @@
-"""S3, operation by operation, as botocore's model of it lists them.
+"""S3, operation by operation, as the newest botocore's model of it lists them.
 
 What Strongroom has is probed by a function below, which looks at what came of it. What it does not have is
 called all the same, with the least that the model requires, and must be refused as not implemented: nothing
-is silently accepted. An operation that is added without a probe fails here. Settings that cannot be made are
+is silently accepted. An operation that is in none of the lists fails here. Settings that cannot be made are
 answered, when they are read or removed, as S3 answers for a bucket that has none.
 """
 
@@ -31,6 +31,7 @@ UNSET = {
     "GetBucketAbac": None,
     "GetBucketAccelerateConfiguration": None,
     "GetBucketAnalyticsConfiguration": "NoSuchConfiguration",
+    "GetBucketDefaultStorageClass": None,
     "GetBucketIntelligentTieringConfiguration": "NoSuchConfiguration",
     "GetBucketInventoryConfiguration": "NoSuchConfiguration",
     "GetBucketLogging": None,
@@ -45,6 +46,16 @@ UNSET = {
     "ListBucketInventoryConfigurations": None,
     "ListBucketMetricsConfigurations": None,
 }
+REFUSED = """
+    CreateBucketMetadataConfiguration CreateBucketMetadataTableConfiguration CreateSession
+    DeleteBucketMetadataConfiguration DeleteBucketMetadataTableConfiguration DeleteObjectAnnotation
+    GetBucketMetadataConfiguration GetBucketMetadataTableConfiguration GetObjectAnnotation GetObjectTorrent
+    GetPart ListDirectoryBuckets ListObjectAnnotations PutBucketAnalyticsConfiguration
+    PutBucketIntelligentTieringConfiguration PutBucketInventoryConfiguration PutBucketMetricsConfiguration
+    PutBucketReplication PutBucketWebsite PutObjectAnnotation RenameObject RestoreObject SelectObjectContent
+    UpdateBucketMetadataAnnotationTableConfiguration UpdateBucketMetadataInventoryTableConfiguration
+    UpdateBucketMetadataJournalTableConfiguration UpdateObjectEncryption WriteGetObjectResponse
+""".split()
 
 
 def probe(function):
@@ -70,8 +81,11 @@ def test_operation(operation, scheme, bucket, record_operation):
         assert answered(getattr(s3, method), least(shape, bucket)) == UNSET[operation]
         record_operation(operation, scheme, "unset")
         return
+    assert operation in REFUSED, "it is not classified"
+    s3.put_object(Bucket=bucket, Key="k", Body=BODY)
     with pytest.raises(ClientError) as refused:
         getattr(s3, method)(**least(shape, bucket))
+    assert body_of(s3, bucket, "k") == BODY
     code = refused.value.response["Error"]["Code"] or "501"
     # The one that is not addressed to a bucket falls on one that cannot be; no object has a torrent.
     elsewhere = ("WriteGetObjectResponse", "GetObjectTorrent")
@@ -219,6 +233,17 @@ def put_bucket_abac(s3, bucket):
     s3.put_bucket_abac(Bucket=bucket, AbacStatus={"Status": "Disabled"})
     enabled = {"Status": "Enabled"}
     assert_code("NotImplemented", lambda: s3.put_bucket_abac(Bucket=bucket, AbacStatus=enabled))
+
+
+@probe
+def put_bucket_default_storage_class(s3, bucket):
+    def put(name):
+        s3.put_bucket_default_storage_class(
+            Bucket=bucket, DefaultStorageClassConfiguration={"DefaultStorageClass": name}
+        )
+
+    put("STANDARD")
+    assert_code("NotImplemented", lambda: put("INTELLIGENT_TIERING"))
 
 
 @probe

@@ -4,6 +4,7 @@
 //! CLIENTS below          the clients, and where each is installed
 //! tests/clients/         with_NAME: implements the scenario's operations with that client
 //!                        test_clients.py: the scenario    test_operations.py: every operation of S3
+//!                        test_model.py: what AWS has added to S3, by the newest botocore
 //! target/clients/        installed clients; results of the last run
 //! docs/reference/s3-compatibility/ kept results, from which `report` writes docs/reference/s3-compatibility.md
 //! ```
@@ -13,7 +14,7 @@
 use crate::python::{Python, quietly};
 use crate::s3_tests::kept;
 use crate::workspace::Workspace;
-use crate::{build, conda, go, npm, report, test_run};
+use crate::{build, conda, go, npm, report, run, test_run};
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -103,17 +104,9 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
         .filter(|client| names.is_empty() || names.iter().any(|name| name == client.name));
     let mut scenario = pytest(&workspace, &suite, &cluster, chosen, "test_clients.py")?;
     let (_, outcome) = test_run::run_counted(&mut scenario);
-    let (_, operations) = if names.is_empty() {
-        let none = [].into_iter();
-        test_run::run_counted(&mut pytest(
-            &workspace,
-            &suite,
-            &cluster,
-            none,
-            "test_operations.py",
-        )?)
-    } else {
-        (test_run::Counts::default(), Ok(()))
+    let operations = match names.is_empty() {
+        true => walk_model(&workspace, &cluster),
+        false => Ok(()),
     };
     cluster.stop()?;
     if keep {
@@ -125,6 +118,23 @@ pub(crate) fn run(names: &[String], keep: bool) -> Result<()> {
         report::write(workspace.root())?;
     }
     outcome.and(operations)
+}
+
+/// Tests every operation, header and action that the newest botocore or the AWS CLI knows.
+fn walk_model(workspace: &Workspace, cluster: &Cluster) -> Result<()> {
+    let requirements = workspace
+        .root()
+        .join("tests/clients/requirements-newest.txt");
+    let newest = Python::create_with_dependencies(folder(workspace).join("newest"), &requirements)?;
+    let upgrade = ["install", "--quiet", "--upgrade", "-r"];
+    run::run(newest.program("pip").args(upgrade).arg(&requirements))?;
+    let aws_cli = aws_cli_2(workspace)?;
+    let test = |file| {
+        let mut tests = pytest(workspace, &newest, cluster, [].into_iter(), file)?;
+        test_run::run_counted(tests.env("STRONGROOM_AWS_CLI", &aws_cli)).1
+    };
+    let operations = test("test_operations.py");
+    operations.and(test("test_model.py"))
 }
 
 fn folder(workspace: &Workspace) -> PathBuf {

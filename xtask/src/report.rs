@@ -114,7 +114,8 @@ This page is generated from test results by `cargo xtask clients --report`, `pro
 Every test ran over http and over https, because clients frame, sign and check requests differently over each.
 
 - **Operations**: every operation in the AWS SDK was called. A missing operation is refused with `NotImplemented`, never
-  ignored.
+  ignored, and so is one that S3 adds later. A header or element that asks for what Strongroom does anyway is accepted.
+  One that asks for something that Strongroom lacks is refused.
 - **Clients**: each client ran the same scenario, and a second client checked the result.
 - **Programs**: programs that store their data in S3 did their usual work.
 - **ceph/s3-tests**: a widely used test suite for S3 servers.
