@@ -1,7 +1,9 @@
 //! Documents with elements that the types of s3s do not have.
 
 use crate::checksum;
-use s3s::dto::{BucketInfo, ETag, LocationInfo, ServerSideEncryptionByDefault, Tag, Timestamp, TimestampFormat};
+use s3s::dto::{
+    BucketInfo, ETag, LocationInfo, ServerSideEncryptionByDefault, Tag, Timestamp, TimestampFormat,
+};
 use s3s::xml::{
     DeError, DeResult, Deserialize, DeserializeContent, Deserializer, SerResult, Serialize,
     Serializer,
@@ -51,7 +53,9 @@ impl<'xml> Deserialize<'xml> for RequestedRetention {
         xml.named_element("Retention", |xml| {
             xml.for_each_element(|xml, name| match name {
                 b"Mode" => set(&mut read.mode, xml.content()?),
-                b"RetainUntilDate" => set(&mut read.until, xml.timestamp(TimestampFormat::DateTime)?),
+                b"RetainUntilDate" => {
+                    set(&mut read.until, xml.timestamp(TimestampFormat::DateTime)?)
+                }
                 b"EventHold" => set(&mut read.event_hold, xml.content()?),
                 _ => Err(DeError::UnexpectedTagName),
             })

@@ -9,7 +9,8 @@ use s3s::dto::{
 };
 use s3s::{S3Error, S3ErrorCode, S3Result};
 
-const TIERING_IS_OFF: &str = "Intelligent tiering is off. Lifecycle rules move objects to spinning disks.";
+const TIERING_IS_OFF: &str =
+    "Intelligent tiering is off. Lifecycle rules move objects to spinning disks.";
 
 /// Accepts `Disabled`.
 pub(crate) fn check_abac(document: &Document) -> S3Result<()> {

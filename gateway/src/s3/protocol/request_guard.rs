@@ -138,7 +138,11 @@ mod tests {
             ("x-amz-object-lock-event-hold", "OFF", ""),
             ("x-amz-object-lock-event-hold", "ON", "NotImplemented"),
             ("x-amz-bucket-namespace", "global", ""),
-            ("x-amz-bucket-namespace", "account-regional", "NotImplemented"),
+            (
+                "x-amz-bucket-namespace",
+                "account-regional",
+                "NotImplemented",
+            ),
             ("x-amz-if-match-size", "5", "NotImplemented"),
             ("x-amz-grant-read", "id=x", ""),
             ("x-amz-object-lock-mode", "GOVERNANCE", ""),
