@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
+use std::collections::BTreeMap;
 use types::id::{DiskId, NodeId};
 use types::placement::Epoch;
 use types::shard::{ChunkDescription, ShardKey};
@@ -146,7 +147,7 @@ pub struct DiskReport {
     pub shards: u64,
     /// Bytes in its volumes.
     pub used: ByteCount,
-    /// Bytes that can still be written.
+    /// Bytes that can still be written. In a status, the disk's [share](share_free_space) of them.
     pub free: ByteCount,
     /// The server that it is in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -160,6 +161,30 @@ pub struct DiskReport {
     /// The devices under its folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub devices: Vec<Device>,
+    /// The number of its file system on the machine of `devices`. `None` up to version 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file_system: Option<u64>,
+}
+
+/// Disks on one file system each report all its free space. This divides that space among those that serve, so that a sum
+/// over disks counts it once.
+pub fn share_free_space(disks: &mut [DiskReport]) {
+    let mut sharing = BTreeMap::<_, Vec<&mut ByteCount>>::new();
+    for disk in disks {
+        if let (Some(device), Some(file_system)) = (disk.devices.first(), disk.file_system)
+            && disk.state == DiskState::Serving
+            && !disk.removed
+        {
+            let others = sharing.entry((&device.machine, file_system)).or_default();
+            others.push(&mut disk.free);
+        }
+    }
+    for disks in sharing.into_values() {
+        let count = disks.len() as u64;
+        for free in disks {
+            *free = ByteCount::new(free.get() / count);
+        }
+    }
 }
 
 /// What fails as one.
@@ -203,6 +228,7 @@ impl DiskReport {
             folder: None,
             serial: None,
             devices: Vec::new(),
+            file_system: None,
         }
     }
 }

@@ -491,6 +491,7 @@ fn messages_of_the_shard_service() {
         folder: None,
         serial: None,
         devices: Vec::new(),
+        file_system: None,
     };
     let states = [
         DiskState::Serving,

@@ -219,13 +219,13 @@ impl DiskManager {
         async move {
             let owner = manager.owner();
             let found = source.identify(&owner).await;
-            let (serial, devices) = match (&found, source) {
+            let (serial, backing) = match (&found, source) {
                 (Ok(_), DiskSource::Folder(folder, _)) => drives(folder).await,
                 _ => Default::default(),
             };
             let mut disks = manager.disks_mut();
             let location = &mut disks.locations[at];
-            (location.is_busy, location.devices) = (false, devices);
+            (location.is_busy, location.backing) = (false, backing);
             // Kept after the disk is gone. Whoever looks for the drive needs it then.
             location.serial = serial.or_else(|| location.serial.take());
             drop(disks);
@@ -301,10 +301,10 @@ impl DiskManager {
         })?;
         let open_disk = DiskHandle::open(device, disk, self.limits, None).await;
         let open_disk = open_disk.map_err(|error| refused(UnusableDisk::new(error.to_string())))?;
-        let (serial, devices) = drives(path.clone()).await;
+        let (serial, backing) = drives(path.clone()).await;
         let location = self.location_index(path, disk);
         self.disks_mut().locations[location].serial = serial;
-        self.disks_mut().locations[location].devices = devices;
+        self.disks_mut().locations[location].backing = backing;
         self.serve(location, disk, open_disk);
         Ok(())
     }
@@ -398,8 +398,8 @@ async fn open_drive(
 }
 
 /// The serial numbers and the devices under a folder.
-async fn drives(folder: PathBuf) -> (Option<String>, Vec<messages::shard_store::Device>) {
-    let found = run_blocking(move || Ok((sysfs::drive_serials(&folder), sysfs::devices(&folder))));
+async fn drives(folder: PathBuf) -> (Option<String>, sysfs::Backing) {
+    let found = run_blocking(move || Ok((sysfs::drive_serials(&folder), sysfs::backing(&folder))));
     found.await.unwrap_or_default()
 }
 

@@ -7,6 +7,7 @@
 use crate::disks::identify::{DiskSource, IdentifiedDisk, UnusableDisk};
 use crate::disks::open_disk::read_errors;
 use crate::disks::open_disk::{DiskHandle, OpenDisk};
+use crate::disks::sysfs::Backing;
 use crate::volumes::error::DiskError;
 use crate::volumes::plan::AcknowledgedEnd;
 use disk::DiskIo;
@@ -28,7 +29,7 @@ pub(crate) struct DiskLocation {
     pub(crate) serving: Option<DiskId>,
     /// Serial number of the drive under the disk that was last found there.
     pub(crate) serial: Option<String>,
-    pub(crate) devices: Vec<messages::shard_store::Device>,
+    pub(crate) backing: Backing,
     /// Whether a check of the location is running. No second one starts meanwhile.
     pub(crate) is_busy: bool,
     /// This stamp was found here while the disk was served from elsewhere. So this is a copy, which may be
@@ -79,7 +80,7 @@ impl DiskLocation {
             expected,
             serving: None,
             serial: None,
-            devices: Vec::new(),
+            backing: Backing::default(),
             is_busy: false,
             copy_of: None,
             closing: Weak::new(),
@@ -253,7 +254,8 @@ impl DiskRegistry {
         {
             report.folder = Some(folder.display().to_string());
             report.serial.clone_from(&location.serial);
-            report.devices.clone_from(&location.devices);
+            report.devices.clone_from(&location.backing.devices);
+            report.file_system = location.backing.file_system;
         }
     }
 

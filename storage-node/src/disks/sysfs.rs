@@ -22,8 +22,23 @@ pub(crate) fn drive_serials(folder: &Path) -> Option<String> {
     serials_of_device(Path::new(SYSFS), device)
 }
 
+/// What lies under a folder.
+#[derive(Debug, Default)]
+pub(crate) struct Backing {
+    pub(crate) devices: Vec<Device>,
+    /// The partitions of a drive fail together, but each has its own free space.
+    pub(crate) file_system: Option<u64>,
+}
+
+pub(crate) fn backing(folder: &Path) -> Backing {
+    Backing {
+        devices: devices(folder),
+        file_system: fs::metadata(folder).ok().map(|it| it.dev()),
+    }
+}
+
 /// The drives under a folder. A file system without a block device stands for itself.
-pub(crate) fn devices(folder: &Path) -> Vec<Device> {
+fn devices(folder: &Path) -> Vec<Device> {
     let Ok(machine) = fs::read_to_string("/proc/sys/kernel/random/boot_id") else {
         return Vec::new();
     };

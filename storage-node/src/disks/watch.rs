@@ -23,6 +23,7 @@ use crate::format::stamp;
 use crate::volumes::error::DiskError;
 use disk::descriptors;
 use futures::future::join_all;
+use messages::shard_store::{DiskState, share_free_space};
 use messages::trouble::DiskWriteTime;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -70,9 +71,9 @@ impl DiskManager {
         let checked = serving.iter().map(|open_disk| open_disk.wait_for_checks());
         let _some_hang = timeout(self.watch.interval, join_all(checked)).await;
         update_slow_disks(&serving);
+        self.record_space(&serving);
         let mut changed = false;
         for open_disk in serving {
-            disk_metrics::record_space(open_disk.id(), open_disk.shared().state().store.space());
             changed |= open_disk.shared().update_stall(self.watch.stall_timeout);
             changed |= self
                 .disks_mut()
@@ -91,6 +92,19 @@ impl DiskManager {
             .iter()
             .for_each(disk_metrics::record_report);
         disk::free_idle_buffers();
+    }
+
+    fn record_space(&self, serving: &[Arc<DiskHandle>]) {
+        let mut reports = self.disks().reports();
+        share_free_space(&mut reports);
+        for open_disk in serving {
+            let mut space = open_disk.shared().state().store.space();
+            let report = reports.iter().find(|it| it.disk == open_disk.id());
+            if let Some(report) = report.filter(|it| it.state == DiskState::Serving) {
+                space.free = report.free;
+            }
+            disk_metrics::record_space(open_disk.id(), space);
+        }
     }
 
     /// Of the disks that write now, or have just written.

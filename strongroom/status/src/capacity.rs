@@ -92,6 +92,7 @@ fn room<'g>(groups: impl Iterator<Item = &'g Group>, free: &BTreeMap<DiskId, u64
 mod tests {
     use super::*;
     use crate::availability::tests::{disks, group};
+    use messages::shard_store::{Device, share_free_space};
     use types::ByteCount;
 
     /// Parity, the rest of a larger disk and disks without slots are not usable.
@@ -121,5 +122,35 @@ mod tests {
         assert_eq!(free(&table, &[1], &[4]), 0);
         table.groups[1] = group(profile, 1..=3);
         assert_eq!(free(&table, &[], &[]), 2 * GIB);
+    }
+
+    /// Method: six disks that each report 1 GiB free. Each pair is a machine and the number of a file system on its one drive.
+    #[test]
+    fn a_file_system_counts_once() {
+        let profile: Profile = "4+2".parse().unwrap();
+        let table = GroupTable {
+            groups: vec![group(profile, 1..=6)],
+            ..GroupTable::default()
+        };
+        for (places, away, raw_mib, usable_mib) in [
+            ("a1 a2 b1 b2 c1 c2", &[][..], 6144, 4096),
+            ("a1 a1 b1 b1 c1 c1", &[], 3072, 2048),
+            ("a1 a1 a1 a1 b1 b2", &[], 3072, 1024),
+            ("a1 a1 b1 b2 c1 c2", &[1], 5120, 4096),
+        ] {
+            let mut all = disks(away, &[]);
+            for (disk, place) in all.iter_mut().zip(places.split(' ')) {
+                disk.file_system = place[1..].parse().ok();
+                disk.devices = vec![Device {
+                    machine: place[..1].to_owned(),
+                    name: "sda".to_owned(),
+                    has_system: false,
+                }];
+            }
+            share_free_space(&mut all);
+            let space = Capacity::of(&table, profile, &all);
+            let found = (space.raw_free >> 20, space.usable_free >> 20);
+            assert_eq!(found, (raw_mib, usable_mib), "{places}");
+        }
     }
 }

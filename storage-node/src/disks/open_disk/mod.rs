@@ -277,6 +277,7 @@ impl DiskHandle {
             folder: None,
             serial: None,
             devices: Vec::new(),
+            file_system: None,
         }
     }
 

@@ -21,7 +21,7 @@ use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusRep
 use host::listen_address::optional_listen_address;
 use messages::checkup::Checkup;
 use messages::metadata::MetadataError;
-use messages::shard_store::{DiskReport, DiskState};
+use messages::shard_store::{DiskReport, DiskState, share_free_space};
 use messages::upkeep::ClusterHealth;
 use messages::upkeep_news::UpkeepNews;
 use messages::{ShardStore, UpkeepService, UsageService};
@@ -163,7 +163,7 @@ impl Report {
             return status;
         };
         status.disks = sources.listed.report().await;
-        let others = match &sources.all {
+        let mut others = match &sources.all {
             Some(all) => Some(all.report().await),
             None => None,
         };
@@ -171,6 +171,13 @@ impl Report {
         let table = timeout(METADATA_TIMEOUT, sources.table());
         let (health, table) = join(sources.health(all_disks), table).await;
         let table = table.ok().and_then(Result::ok);
+        for reports in std::iter::once(&mut status.disks).chain(&mut others) {
+            if let Some(table) = &table {
+                mark_removed(reports, table);
+            }
+            share_free_space(reports);
+        }
+        let all_disks = others.as_ref().unwrap_or(&status.disks);
         let of_classes = health.iter().flat_map(|health| &health.class_profiles);
         let set = health.as_ref().and_then(|health| health.profile);
         let profiles: Vec<Profile> = of_classes.copied().chain(set).collect();
@@ -189,11 +196,6 @@ impl Report {
         status.refused = self.upload_refusal(table.as_ref(), set, &status.classes, all_disks);
         status.health = health;
         status.all_disks = others;
-        if let Some(table) = &table {
-            for reports in std::iter::once(&mut status.disks).chain(&mut status.all_disks) {
-                mark_removed(reports, table);
-            }
-        }
         if let Some(keeper) = &sources.keeper {
             status.upkeep = keeper.totals().into();
         }
