@@ -37,6 +37,15 @@ pub struct DiskLoss {
     pub content: Option<DiskContent>,
 }
 
+/// What the loss of whole racks would do. A server without a named rack counts as a rack of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RackTolerance {
+    /// How many further racks may fail while all data remains readable, and the metadata servers keep their quorum.
+    pub spare: u32,
+    /// Whether some data cannot be read without one rack, although the cluster has enough racks to avoid that.
+    pub is_crowded: bool,
+}
+
 /// How much of the data's redundancy is left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Redundancy {

@@ -161,6 +161,9 @@ pub struct ClusterHealth {
     /// How many further disks may fail while all data remains readable. A negative number says how many shards some run
     /// lacks. `None` while no shard is stored.
     pub tolerates: Option<i32>,
+    /// The same for racks. `None` while no rack is named or no shard is stored, and up to version 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub racks: Option<super::redundancy::RackTolerance>,
     /// Whether objects are stored though no shard is: small ones lie in the metadata.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_small_objects: bool,

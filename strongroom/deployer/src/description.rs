@@ -11,6 +11,8 @@ use super::steps::quoted;
 use super::toml_reader::{Lined, Mistake, TomlReader};
 use load_balancer::LoadBalancer;
 use messages::admin::{ServerRole, is_rack_name};
+use metadata::fallback_profile::closest_profile;
+use metadata::racks::Racks;
 use metadata_setup::MetadataSetup;
 use replication::Replication;
 use server::certificates::s3_certificate::CertificateFiles;
@@ -20,8 +22,9 @@ use std::path::Path;
 use toml::de::{DeTable, DeValue};
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use types::host_address::is_host_name;
+use types::placement::Disk;
 use types::profile::DiskClass;
-use types::{HostAddress, Profile};
+use types::{DiskId, HostAddress, NodeId, Profile};
 
 /// The roles in the order in which their servers are made and restarted.
 pub(crate) const ROLES: [ServerRole; 3] = [
@@ -577,6 +580,9 @@ fn warnings(profile: Profile, settings: &SettingValues, machines: &[Machine]) ->
             (DiskClass::Spinning, Some(SettingValue::Profile(own))) => own,
             _ => profile,
         };
+        let storage = with_role(machines, ServerRole::Storage);
+        let sizes = Vec::from_iter(storage.map(|machine| (machine, staying(machine))));
+        warnings.extend(rack_warning(&sizes, profile.on(class)));
         let shards = profile.total_shards();
         if (1..shards).contains(&disks) {
             warnings.push(format!(
@@ -601,6 +607,27 @@ fn warnings(profile: Profile, settings: &SettingValues, machines: &[Machine]) ->
     warnings
 }
 
+/// If the file names racks, and they are too few to tolerate the loss of one. `machines` has their numbers of disks.
+fn rack_warning(machines: &[(&Machine, usize)], profile: Profile) -> Option<String> {
+    let (mut disks, mut racks, class) = (Vec::new(), Vec::new(), profile.class());
+    for (node, (machine, count)) in (0..).map(NodeId::new).zip(machines) {
+        racks.extend(machine.rack.clone().map(|rack| (node, rack)));
+        for _ in 0..*count {
+            let id = DiskId::new(disks.len() as u64);
+            disks.push(Disk { id, node, class });
+        }
+    }
+    let (racks, profile) = (Racks::from_iter(racks), closest_profile(&disks, profile)?);
+    let (shards, parity) = (profile.total_shards(), profile.parity_shards());
+    let sizes = racks.sizes(disks.iter());
+    let fitting: usize = sizes.iter().map(|size| parity.min(*size)).sum();
+    (racks.are_named() && sizes.len() > 1 && fitting < shards).then(|| {
+        format!(
+            "data on {class} disks does not tolerate the loss of a rack: {profile} takes {shards} disks, with at most {parity} in a rack"
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -619,6 +646,22 @@ host = \"10.0.0.2\"
 roles = [\"storage\"]
 disks = [\"/srv/disk-0\"]
 ";
+
+    /// Method: each letter is the rack of a machine with one disk.
+    #[test]
+    fn too_few_racks_are_named() {
+        for (racks, is_named) in [("aabbcc", false), ("aaabbb", true), ("aaabbc", true)] {
+            let mut text = "profile = \"4+2\"\n".to_owned();
+            for (number, rack) in racks.chars().enumerate() {
+                let roles = r#"roles = ["metadata", "storage", "gateway"]"#;
+                text += &format!("[servers.n{number}]\n{roles}\n");
+                text += &format!("disks = [\"/srv/a\"]\nrack = \"{rack}\"\n");
+            }
+            let read = ClusterDescription::parse(&text, Path::new(".")).unwrap();
+            let found = read.warnings.iter().any(|it| it.contains("loss of a rack"));
+            assert_eq!(found, is_named, "{racks}: {:?}", read.warnings);
+        }
+    }
 
     /// A file is read as editors save it: with a byte order mark, and with either end of line.
     #[test]

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use storage_node::upkeep::UpkeepTotals;
 use types::profile::DiskClass;
 use types::server_names::ServerNames;
+use types::wording::plural;
 use types::{ClusterId, DiskId, Profile};
 
 /// The answer to `strongroom status`.
@@ -227,20 +228,26 @@ impl ClusterStatus {
         }
     }
 
-    /// Such as "2 more disks may fail". `None` if there is no data on disks, or some cannot be read.
+    /// Such as "2 more disks may fail, or 1 rack". `None` if there is no data on disks, or some cannot be read.
     pub(crate) fn tolerance(&self) -> Option<(u32, String)> {
-        let disks = u32::try_from(self.health.as_ref()?.tolerates?).ok()?;
+        let health = self.health.as_ref()?;
+        let disks = u32::try_from(health.tolerates?).ok()?;
         let (spare, unit) = self
             .spare_devices
             .map_or((disks, "disk"), |spare| (spare, "device"));
-        Some((
-            spare,
-            match spare {
-                0 => format!("no further {unit} may fail"),
-                1 => format!("1 more {unit} may fail"),
-                _ => format!("{spare} more {unit}s may fail"),
-            },
-        ))
+        let text = match spare {
+            0 => format!("no further {unit} may fail"),
+            1 => format!("1 more {unit} may fail"),
+            _ => format!("{spare} more {unit}s may fail"),
+        };
+        let racks = match health.racks.map(|racks| racks.spare) {
+            Some(0) if spare == 0 => ", and no rack".to_owned(),
+            Some(0) => ", but no rack".to_owned(),
+            Some(racks) if spare > 0 => format!(", or {}", plural(racks.into(), "rack", "racks")),
+            // Racks that share a device are no racks.
+            _ => String::new(),
+        };
+        Some((spare, text + &racks))
     }
 
     /// The disks that cannot be read.

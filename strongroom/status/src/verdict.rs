@@ -117,7 +117,7 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
         }
         None => "No data is stored yet.".to_owned(),
         Some((0, text)) => format!("Every object can be read, but {text}."),
-        Some((_, text)) => format!("{text}, and every object can still be read."),
+        Some((_, text)) => format!("Every object can be read. {text}."),
     };
     let has_stopped = status
         .metadata
@@ -164,12 +164,21 @@ fn judge(status: &ClusterStatus, away: &[DiskId]) -> (Level, &'static str, Strin
                 text.to_owned(),
             )
         }
+        Redundancy::Full if health.racks.is_some_and(|it| it.is_crowded) => {
+            let text = "Stop no rack until the groups have spread. `strongroom rebalance status` shows the moves.";
+            (Level::Warn, "Data depends on one rack", text.to_owned())
+        }
         Redundancy::Full if status.depends_on_one_of_its_devices() => {
             (Level::Warn, "Disks share a device", spare)
         }
         Redundancy::Full if status.spare_devices == Some(0) => {
             (Level::Good, "All data is there, on a single device", spare)
         }
+        Redundancy::Full if health.racks.is_some_and(|it| it.spare == 0) => (
+            Level::Good,
+            "All data is there, but no rack may fail",
+            spare,
+        ),
         Redundancy::Full => (Level::Good, "All your data is safe", spare),
     }
 }
@@ -213,6 +222,7 @@ fn common_trouble(node: NodeId, disks: &[&DiskReport]) -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::status::samples::{lose, sound};
+    use messages::redundancy::RackTolerance;
     use metadata::shared_servers::SharedServers;
 
     fn crowd(status: &mut ClusterStatus, crowded: usize) {
@@ -280,6 +290,26 @@ mod tests {
                 verdict.level == level && verdict.title.starts_with(title),
                 "{title}: {verdict:?}"
             );
+        }
+    }
+
+    #[test]
+    fn the_tolerance_counts_racks() {
+        for (spare, is_crowded, level, title, tolerance) in [
+            (2, false, Level::Good, "data is safe", "or 2 racks"),
+            (1, false, Level::Good, "data is safe", "or 1 rack"),
+            (0, false, Level::Good, "no rack may fail", "but no rack"),
+            (0, true, Level::Warn, "depends on one rack", "but no rack"),
+        ] {
+            let mut status = sound();
+            status.health.as_mut().unwrap().racks = Some(RackTolerance { spare, is_crowded });
+            let (verdict, text) = (Verdict::of(&status), status.to_string());
+            assert!(
+                verdict.level == level && verdict.title.ends_with(title),
+                "{verdict:?}"
+            );
+            let line = format!("whole; 2 more disks may fail, {tolerance}\n");
+            assert!(text.contains(&line), "{text}");
         }
     }
 

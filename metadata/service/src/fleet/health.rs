@@ -8,11 +8,13 @@
 
 use super::Fleet;
 use super::disks_of_servers::disks_of_removed_servers;
+use super::rack_tolerance::{Voters, rack_tolerance};
 use super::repair_tally::{RepairTally, TallyBuilder};
 use messages::metadata::MetadataError;
 use messages::upkeep::ClusterHealth;
 use metadata_core::run_to_completion;
 use metadata_state::feature_level;
+use metadata_state::placement::racks::Racks;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BLOBS;
 use std::collections::BTreeSet;
@@ -33,6 +35,7 @@ impl Fleet {
     pub(crate) async fn health_of_data(
         &self,
         named: BTreeSet<DiskId>,
+        voters: Voters,
     ) -> Result<ClusterHealth, MetadataError> {
         let slow = self.slow_tally.lock().clone();
         let (tally, is_recounting) = match slow {
@@ -57,6 +60,7 @@ impl Fleet {
             let health = tally.health(placement, &away);
             Ok(ClusterHealth {
                 only_small_objects: health.tolerates.is_none() && has_living_blob(store)?,
+                racks: rack_tolerance(&tally, placement, &Racks::read(store)?, &away, &voters),
                 is_recounting,
                 ..health
             })

@@ -7,7 +7,7 @@
 //! | `disk_reports.rs`, `disk_space.rs`, `sightings.rs` | what disks have reported |
 //! | `tasks.rs`, `repair_tasks.rs`, `chunk_coverage.rs` | what storage servers pull |
 //! | `slot_moves.rs`, `following.rs`, `disk_replacement.rs`, `healing/` | move slots |
-//! | `health.rs`, `repair_tally.rs` | how many more disks may fail |
+//! | `health.rs`, `repair_tally.rs`, `rack_tolerance.rs` | how many more disks and racks may fail |
 //! | `unreadable_*.rs`, `giving_up.rs` | what is lost |
 
 pub(crate) mod absence;
@@ -25,6 +25,7 @@ pub(crate) mod health;
 mod listed_groups;
 mod placed_reads;
 pub(crate) mod placement_index;
+pub(crate) mod rack_tolerance;
 mod repair_tally;
 mod repair_tasks;
 mod scrubs;

@@ -72,6 +72,19 @@ impl RepairTally {
         self.used.contains(&group)
     }
 
+    /// Each set of slots that some living run of a group lacks.
+    pub(super) fn lacked_slots(&self, group: GroupId) -> impl Iterator<Item = SlotSet> {
+        self.lacked.get(&group).into_iter().flatten().copied()
+    }
+
+    #[cfg(test)]
+    pub(super) fn of_one_group(group: GroupId, lacked: SlotSet) -> Self {
+        let mut tally = TallyBuilder::new(None, 0).tally;
+        tally.used.insert(group);
+        tally.lacked.entry(group).or_default().insert(lacked);
+        tally
+    }
+
     pub(super) fn is_fresh(&self) -> bool {
         self.counted.elapsed() < KEPT.max(self.took * KEPT_FACTOR)
     }
@@ -118,7 +131,7 @@ impl RepairTally {
         let gone = members
             .filter(|(_, member)| away.contains(&member.disk))
             .fold(0, |gone, (slot, _)| gone | slot_bit(slot));
-        let lacked = self.lacked.get(&group.id).into_iter().flatten();
+        let lacked = self.lacked_slots(group.id);
         let lacks = lacked.map(|lacked| (lacked | gone).count_ones());
         let worst = lacks.max().unwrap_or(0).max(gone.count_ones());
         let count = |slots: u32| i32::try_from(slots).expect("a group has few slots");

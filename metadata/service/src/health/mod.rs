@@ -4,6 +4,7 @@ pub(crate) mod checkup;
 mod events;
 
 use crate::fleet::Fleet;
+use crate::fleet::rack_tolerance::Voters;
 use crate::recoder::Recoder;
 use crate::recovery::Recovery;
 use crate::transfers::Transfers;
@@ -40,6 +41,7 @@ pub struct Health {
 #[derive(Default)]
 struct Heard {
     silent_members: Vec<NodeId>,
+    voters: Voters,
     /// Those that operators should know about.
     row_caches: Vec<(NodeId, RowCacheState)>,
     gateways: GatewayRoll,
@@ -76,9 +78,10 @@ impl Health {
         let is_set = self.core.settings.cluster().get(Setting::PROFILE).is_some();
         let profile = is_set.then(|| self.core.settings.profile());
         let class_profiles = self.core.profiles_with_spinning().await?;
+        let voters = self.heard.lock().voters.clone();
         let of_data = self
             .fleet
-            .health_of_data(away.into_iter().collect())
+            .health_of_data(away.into_iter().collect(), voters)
             .await?;
         let healing = HealingStatus {
             recoding: self.recoder.recoding_summary().await?,

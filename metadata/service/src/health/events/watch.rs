@@ -245,6 +245,7 @@ impl Watch {
             .retain(|node, _| members.iter().any(|member| member.node == *node));
         let mut heard = health.heard.lock();
         heard.silent_members.clear();
+        heard.voters.clear();
         let caches = members
             .iter()
             .filter_map(|it| Some((it.node, it.row_cache?)));
@@ -276,6 +277,10 @@ impl Watch {
             }
             if presence == Presence::Silent && (member.voter || member.reader) {
                 heard.silent_members.push(member.node);
+            }
+            if member.voter {
+                let answers = presence != Presence::Silent;
+                heard.voters.push((member.node, answers));
             }
             scene.members.push((member, presence));
         }

@@ -41,7 +41,7 @@ enum Action {
         #[arg(value_parser = server_name)]
         name: Option<String>,
     },
-    /// Name the rack of a server. No rack then gets more disks of a group than the group can lose
+    /// Name the rack of a server. Data is spread over racks, and `status` says how many of them may fail
     Rack {
         /// The server, as `server ls` shows it; a name stands for all servers that have it
         node: ServerArg,
