@@ -20,7 +20,7 @@ pub fn lines(status: &HealingStatus) -> Vec<String> {
     }
     lines.extend(status.recoding.iter().flat_map(super::recoding::lines));
     if status.pace.paused {
-        lines.push("pace     PAUSED: nothing is healed, moved, repaired or recoded until `strongroom repair resume`".to_owned());
+        lines.push("pace     PAUSED: nothing is healed, moved, repaired or recoded for up to a day, or until `strongroom repair resume`".to_owned());
     }
     if let Some(limit) = status.pace.limit {
         lines.push(format!("pace     at most {limit}/s to each disk"));

@@ -14,12 +14,16 @@ use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DISKS, NODES};
+use std::time::Duration;
+use tokio::time::Instant;
 use types::ByteCount;
 use types::id::DiskId;
 use types::size::GIB;
 
 /// One new disk rebuilds less than this within minutes, or some hours under load.
 const TOO_MUCH_FOR_ONE_DISK: u64 = 256 * GIB;
+/// No lost redundancy is restored during a pause, so a forgotten one must end.
+const MAX_PAUSE: Duration = Duration::from_secs(24 * 3600);
 
 impl Fleet {
     /// Declares a maintenance that ends after so many seconds of cluster time, or ends it now.
@@ -62,13 +66,28 @@ impl Fleet {
         }
     }
 
-    /// Pauses healing, moves and repairs, or lets them go on.
+    /// Pauses healing, moves and repairs for a day, or lets them go on.
     ///
     /// # Errors
     /// When the feature level is too low, or the service does not answer.
     pub async fn pause_repairs(&self, paused: bool) -> Result<(), MetadataError> {
         self.core.require_level(feature_level::HEALING).await?;
+        self.disk_reports.lock().healing.paused_since = None;
         self.propose_healing(HealingCommand::Pause { paused }).await
+    }
+
+    /// A new leader counts the day from its own start.
+    pub(super) async fn end_long_pause(&self, is_paused: bool) -> Result<(), MetadataError> {
+        let is_over = {
+            let since = &mut self.disk_reports.lock().healing.paused_since;
+            *since = is_paused.then(|| since.unwrap_or_else(Instant::now));
+            since.is_some_and(|since| since.elapsed() >= MAX_PAUSE)
+        };
+        if is_over {
+            self.pause_repairs(false).await?;
+            tracing::warn!("repairs were paused for a day, and go on");
+        }
+        Ok(())
     }
 
     /// Sets or removes the most bytes that healing, moves and repairs write to one disk in a second.

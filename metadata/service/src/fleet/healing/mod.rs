@@ -68,6 +68,8 @@ pub(crate) struct HealingMemory {
     spare: BTreeMap<GroupId, i32>,
     blocked: BTreeMap<DiskId, BlockedSlots>,
     rests_until: Option<Instant>,
+    /// When this leader first saw the present pause, or an operator last asked for it.
+    paused_since: Option<Instant>,
 }
 
 impl HealingMemory {
@@ -113,6 +115,7 @@ impl Fleet {
         if !outages.may_heal {
             return Ok(HealingPlan::default());
         }
+        self.end_long_pause(outages.pace.paused).await?;
         let has_changed = self.note_absences(&placement, &mut outages).await?;
         self.flapping_round(&placement, &outages).await?;
         let is_needed = {

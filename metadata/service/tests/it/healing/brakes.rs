@@ -134,3 +134,19 @@ async fn a_pause_holds_healing_and_drains() {
     assert!(hall.slots_of(drained).await > 0, "healing comes first");
     hall.until_healed(drained).await;
 }
+
+/// A pause that nobody ends lasts a day from the last command.
+#[tokio::test(start_paused = true)]
+async fn a_forgotten_pause_ends() {
+    let mut hall = Hall::new(7, 1, None).await;
+    for (asks, hours, is_paused) in [(true, 23, true), (true, 23, true), (false, 2, false)] {
+        if asks {
+            hall.server.fleet.pause_repairs(true).await.unwrap();
+        }
+        hall.pass(5).await;
+        tokio::time::advance(std::time::Duration::from_secs(hours * 3600)).await;
+        hall.pass(5).await;
+        let status = hall.server.health.healing_status().await.unwrap();
+        assert_eq!(status.pace.paused, is_paused);
+    }
+}

@@ -23,7 +23,7 @@ pub struct Options {
 enum Action {
     /// Show the bytes left, the rate and the time left, and what healing waits for
     Status,
-    /// Stop healing, moves, repairs and recoding until `resume`; lost redundancy stays lost meanwhile
+    /// Stop healing, moves, repairs and recoding for a day, or until `resume`
     Pause,
     /// Go on after a pause
     Resume,
