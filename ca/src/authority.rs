@@ -1,7 +1,7 @@
 //! The authority: a key that signs certificates, and its own certificate, which all servers trust.
 
 use crate::identity::{Identity, Role, is_unreserved_name};
-use crate::peer_certificate::PeerCertificate;
+use crate::peer_certificate::{FIXED_TERM, PeerCertificate};
 use crate::tls::Credentials;
 use crate::token::JoinToken;
 use messages::admin::ServerRole;
@@ -24,7 +24,8 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use zeroize::Zeroizing;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(3650);
+/// The attribute `description` of X.520.
+const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
 /// For certificates that are issued at every start, or by an operator.
 const CERTIFICATE_LIFETIME: Duration = DAY.saturating_mul(825);
 /// For certificates that servers renew automatically.
@@ -55,6 +56,8 @@ pub enum AuthorityError {
     Key,
     #[error("this is no certificate of a storage server, gateway or operator of this cluster")]
     NotReissued,
+    #[error("this certificate was made with --days, and is not renewed; make a new one")]
+    FixedTerm,
 }
 
 /// The authority of one cluster.
@@ -81,7 +84,11 @@ impl Authority {
             .push(DnType::CommonName, "Strongroom cluster authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        (params.not_before, params.not_after) = validity_period(AUTHORITY_LIFETIME);
+        // It cannot be replaced, and S3 clients check its dates. So they do not depend on this machine's clock. The end is
+        // that of RFC 5280, 4.1.2.5, for "no well-defined expiration date".
+        params.not_before = rcgen::date_time_ymd(2000, 1, 1);
+        params.not_after =
+            rcgen::date_time_ymd(9999, 12, 31) + time::Duration::seconds(24 * 3600 - 1);
         let made = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
         Ok(CertificateAndKey {
             certificate_pem: made.pem(),
@@ -152,13 +159,29 @@ impl Authority {
         identity: &Identity,
         days: u32,
     ) -> Result<CertificateAndKey, AuthorityError> {
+        self.files_with_new_key(&client_params(identity, days)?)
+    }
+
+    /// Like [`Authority::client_files`], for a holder whose access ends after these days.
+    ///
+    /// # Errors
+    /// When it cannot be made.
+    pub fn fixed_term_files(
+        &self,
+        identity: &Identity,
+        days: u32,
+    ) -> Result<CertificateAndKey, AuthorityError> {
+        let mut params = client_params(identity, days)?;
+        let description = DnType::from_oid(&DESCRIPTION);
+        params.distinguished_name.push(description, FIXED_TERM);
+        self.files_with_new_key(&params)
+    }
+
+    fn files_with_new_key(
+        &self,
+        params: &CertificateParams,
+    ) -> Result<CertificateAndKey, AuthorityError> {
         let key = KeyPair::generate()?;
-        let params = certificate_params(
-            identity,
-            &[],
-            extended_key_usages(identity.role),
-            DAY * days,
-        )?;
         let certificate = params.signed_by(&key, &self.issuer)?;
         Ok(CertificateAndKey {
             certificate_pem: certificate.pem(),
@@ -208,7 +231,7 @@ impl Authority {
     /// the cluster admits or refuses it.
     ///
     /// # Errors
-    /// When another authority has issued it, it is of a role whose access ends with its certificate, or of another metadata
+    /// When another authority has issued it, its holder's access ends with it, or of another metadata
     /// server than the `signer`.
     pub fn reissue(
         &self,
@@ -229,10 +252,16 @@ impl Authority {
         };
         let (
             PeerCertificate {
-                identity, names, ..
+                identity,
+                names,
+                is_fixed_term,
+                ..
             },
             key,
         ) = read().ok_or(AuthorityError::NotReissued)?;
+        if is_fixed_term {
+            return Err(AuthorityError::FixedTerm);
+        }
         let usages = extended_key_usages(identity.role);
         let names = if new_names.is_empty() {
             &names
@@ -301,6 +330,11 @@ impl Authority {
         )?;
         Ok((params.signed_by(&key, &self.issuer)?, key))
     }
+}
+
+fn client_params(identity: &Identity, days: u32) -> Result<CertificateParams, AuthorityError> {
+    let usages = extended_key_usages(identity.role);
+    certificate_params(identity, &[], usages, DAY * days)
 }
 
 /// The content of a holder's certificate.
@@ -462,6 +496,26 @@ mod tests {
                 (new.identity, new.key, new.names)
             );
         }
+    }
+
+    #[test]
+    fn a_fixed_term_is_not_extended() {
+        let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
+        let operator = Identity::operator(ClusterId::new([7; 16]));
+        let reissue = |made: CertificateAndKey| {
+            authority.reissue(made.certificate_pem.as_bytes(), NodeId::new(1), &[])
+        };
+        reissue(authority.client_files(&operator, 1).unwrap()).unwrap();
+        let refused = reissue(authority.fixed_term_files(&operator, 1).unwrap());
+        assert!(matches!(refused, Err(AuthorityError::FixedTerm)));
+    }
+
+    /// From 2000 to the end of 9999.
+    #[test]
+    fn the_dates_of_the_authority_ignore_the_clock() {
+        let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
+        let dates = crate::validity_seconds(authority.certificate()).unwrap();
+        assert_eq!(dates, (946_684_800, 253_402_300_799));
     }
 
     /// A certificate contains the identity of its holder. That of the authority contains none.

@@ -11,6 +11,9 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::time::ASN1Time;
 
+/// In the subject of a certificate that is never renewed.
+pub(crate) const FIXED_TERM: &str = "fixed term";
+
 /// A certificate that a peer has presented.
 #[derive(Clone, Debug)]
 pub struct PeerCertificate {
@@ -26,6 +29,8 @@ pub struct PeerCertificate {
     pub valid: bool,
     /// How long it is still valid; zero if it is not valid now.
     pub remaining: Duration,
+    /// Whether its holder's access ends with it. It is then neither renewed nor reissued.
+    pub is_fixed_term: bool,
 }
 
 impl PeerCertificate {
@@ -46,6 +51,7 @@ impl PeerCertificate {
             GeneralName::IPAddress(bytes) => ip_address(bytes).map(|address| address.to_string()),
             _ => None,
         };
+        let mut subject = parsed.subject().iter_attributes();
         Ok(Self {
             identity: Identity::from_names(names)?,
             key: KeyDigest(Sha256::digest(parsed.public_key().raw).into()),
@@ -53,7 +59,13 @@ impl PeerCertificate {
             expires: to_wall_time(&validity.not_after),
             valid: validity.is_valid(),
             remaining: left.map_or(Duration::ZERO, time::Duration::unsigned_abs),
+            is_fixed_term: subject.any(|part| part.as_str().is_ok_and(|text| text == FIXED_TERM)),
         })
+    }
+
+    /// Whether it has a fixed term, and that is over by the clock of this machine.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.is_fixed_term && to_wall_time(&ASN1Time::now()) > self.expires
     }
 
     /// The holder's number.

@@ -39,6 +39,7 @@ pub struct MutualTls {
 pub struct Credentials {
     trust: TrustList,
     proof: ConnectionProof,
+    authority: CertificateDer<'static>,
     roots: Arc<RootCertStore>,
     current: CurrentCertificate,
 }
@@ -102,6 +103,7 @@ impl Credentials {
         Ok(Self {
             trust: TrustList::default(),
             proof: ConnectionProof::default(),
+            authority: authority.clone(),
             roots: Arc::new(roots),
             current: CurrentCertificate(Arc::new(ArcSwap::from_pointee(certified_key(
                 chain, key,
@@ -130,9 +132,15 @@ impl Credentials {
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone())?;
         Ok(Self {
+            authority: authority.clone(),
             roots: Arc::new(roots),
             ..self.clone()
         })
+    }
+
+    /// The certificate of the authority that the holder trusts. TLS in this program ignores its dates.
+    pub fn authority(&self) -> &CertificateDer<'static> {
+        &self.authority
     }
 
     /// The holder's present certificate.

@@ -239,6 +239,7 @@ impl AdmissionPolicy {
         let identity = &holder.identity;
         identity.cluster == self.cluster
             && self.roles.contains(&identity.role)
+            && !holder.has_ended()
             && self.trust.status(holder) != TrustStatus::Refused
     }
 
@@ -290,7 +291,21 @@ mod tests {
             expires: WallTime(0),
             valid: true,
             remaining: std::time::Duration::ZERO,
+            is_fixed_term: false,
         }
+    }
+
+    /// An open connection does not outlast a fixed term.
+    #[test]
+    fn a_fixed_term_ends() {
+        let mut holder = of(Role::Operator, Some(2), 1);
+        let cluster = holder.identity.cluster;
+        let policy = AdmissionPolicy::new(cluster, &[Role::Operator], TrustList::default());
+        assert!(policy.admits(&holder));
+        holder.is_fixed_term = true;
+        assert!(!policy.admits(&holder));
+        holder.expires = WallTime(u64::MAX);
+        assert!(policy.admits(&holder));
     }
 
     /// Removed servers are refused in every role. An operator or a token with the same number is not.

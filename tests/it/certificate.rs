@@ -1,6 +1,6 @@
-//! S3 certificates that the operator provides.
+//! S3 certificates that the operator provides, and the dates of the cluster's own certificates.
 
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use std::fs;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use strongroom_tests::{Cluster, Shape, place, wait_until};
 
 const NOTICED: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(90);
 
 /// The operator's own certificate authority.
 struct Operator {
@@ -162,6 +163,60 @@ fn a_certificate_is_renewed_while_serving() {
     }
     assert!(old.answers(), "open connections continue");
     assert_eq!(old.certificate(), first.der);
+    fs::remove_dir_all(files[0].parent().unwrap()).unwrap();
+}
+
+/// Commands work with a certificate that was made for a day, and leave it as it is.
+#[test]
+fn a_certificate_for_a_day_is_not_renewed() {
+    let cluster = Cluster::start("certificate-days").unwrap();
+    let file = cluster.data().join("tls/operator.pem");
+    let [data, out] = [cluster.data(), &file].map(|path| path.to_str().unwrap());
+    let mut make = Vec::from_iter("certificate --role operator --node 2 --days 1".split(' '));
+    make.extend(["--data", data, "--out", out]);
+    place::run(&place::program().unwrap(), &make).unwrap();
+    let made = fs::read(&file).unwrap();
+    let listed = cluster.run(&["operator", "ls"]).unwrap();
+    assert!(
+        listed.status.success() && listed.stderr.is_empty(),
+        "{listed:?}"
+    );
+    assert!(fs::read(&file).unwrap() == made, "it was renewed");
+}
+
+/// Servers accept their authority at any date, but clients do not. A certificate of another authority is the way out.
+/// Method: the authority gets dates as from a wrong clock, and keeps its key.
+#[test]
+fn a_cluster_is_not_healthy_while_clients_refuse_its_authority() {
+    let mut cluster = Cluster::start("certificate-authority").unwrap();
+    let key = fs::read_to_string(cluster.data().join("tls/ca-key.pem")).unwrap();
+    for first_year in [3000, 2001] {
+        cluster.stop().unwrap();
+        let mut params = CertificateParams::default();
+        let name = "Strongroom cluster authority";
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.not_before = date_time_ymd(first_year, 1, 1);
+        params.not_after = date_time_ymd(first_year + 10, 1, 1);
+        let redated = params.self_signed(&KeyPair::from_pem(&key).unwrap());
+        fs::write(cluster.data().join("ca.pem"), redated.unwrap().pem()).unwrap();
+        cluster.start_again().unwrap();
+        let why = format!("refuse the cluster's authority, which is valid only from {first_year}");
+        wait_until("the status names the authority", SOON, || {
+            let status = cluster.run(&["status"]).unwrap();
+            let text = String::from_utf8_lossy(&status.stdout);
+            status.status.code() == Some(3) && text.contains(&why)
+        });
+    }
+    cluster.stop().unwrap();
+    let (pair, files) = (Operator::new().issue(), files("other-authority"));
+    write(&files, &pair.certificate, &pair.key);
+    cluster.set("STRONGROOM_S3_CERT", &files[0]);
+    cluster.set("STRONGROOM_S3_KEY", &files[1]);
+    cluster.start_again().unwrap();
+    wait_until("the cluster is whole", SOON, || {
+        cluster.run(&["status"]).unwrap().status.success()
+    });
     fs::remove_dir_all(files[0].parent().unwrap()).unwrap();
 }
 

@@ -31,7 +31,7 @@ pub fn ensure_in_date(credentials: &Credentials, file: &Path) -> Result<()> {
         Role::Storage | Role::Gateway => {
             "run `strongroom deploy apply`, or see `strongroom certificate --reissue`"
         }
-        Role::Operator => {
+        Role::Operator if !own.is_fixed_term => {
             "run `strongroom deploy apply`, or make a new one with `strongroom certificate`"
         }
         _ => "make a new one with `strongroom certificate`",

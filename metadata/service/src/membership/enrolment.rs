@@ -45,8 +45,13 @@ impl CallerEnrolment {
             identity: caller,
             names,
             key: shown,
+            is_fixed_term,
             ..
         } = &*self.caller;
+        if *is_fixed_term {
+            let text = AuthorityError::FixedTerm.to_string();
+            return Err(MetadataError::Malformed(text));
+        }
         let label = match (caller.role, caller.node) {
             (Role::Operator | Role::Monitor, _) => None,
             (Role::Joiner, _) | (_, None) => return Err(MetadataError::NoSuchServer),

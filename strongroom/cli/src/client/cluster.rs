@@ -235,10 +235,11 @@ async fn discover_late(
     std::future::pending().await
 }
 
-/// An auditor's access ends with the certificate.
+/// An auditor's access always ends with the certificate.
 fn is_due(own: &Credentials) -> bool {
     PeerCertificate::parse(&own.certificate()).is_ok_and(|own| {
-        own.valid && own.remaining <= RENEW_BELOW && own.identity.role != Role::Auditor
+        let is_renewed = !own.is_fixed_term && own.identity.role != Role::Auditor;
+        is_renewed && own.valid && own.remaining <= RENEW_BELOW
     })
 }
 

@@ -515,11 +515,8 @@ impl RunningGateway {
         let s3 = optional_listen_address("s3", config.s3.as_ref()).await?;
         let s3_tls = optional_listen_address("s3_tls", config.s3_tls.as_ref()).await?;
         let admin = listen_address("admin", &config.admin).await?;
-        let s3_tls = s3_tls.map(|address| {
-            S3Tls::new(address, config.certificate, || {
-                Ok(process.credentials.server_without_client_auth()?)
-            })
-        });
+        let s3_tls =
+            s3_tls.map(|address| S3Tls::new(address, config.certificate, &process.credentials));
         let operators = process.credentials.mutual_tls_server(OPERATORS)?;
         let serves_s3 = s3.is_some() || s3_tls.is_some();
         let part = GatewayPartConfig {

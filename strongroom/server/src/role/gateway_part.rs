@@ -3,6 +3,7 @@
 use super::listener_probe::S3Listeners;
 use crate::certificates::s3_certificate::{self, CertificateFiles};
 use anyhow::Result;
+use ca::Credentials;
 use client::{Client, ClientConfig, ProbeTargets, RemoteMetadata};
 use gateway::{
     AdminConfig, AdminOperations, Authenticator, EventConfig, Gateway, GatewayConfig,
@@ -13,7 +14,7 @@ use host::accounts::DEFAULT_TENANT;
 use host::background_task::BackgroundTask;
 use messages::ShardStore;
 use messages::checkup::DiskProbes;
-use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -48,6 +49,8 @@ pub(crate) struct GatewayPartConfig {
 pub(crate) struct S3Tls {
     endpoint: TlsEndpoint,
     certificate: Option<BackgroundTask>,
+    /// The cluster's authority, if clients have to trust it.
+    authority: Option<CertificateDer<'static>>,
 }
 
 impl S3Tls {
@@ -58,7 +61,7 @@ impl S3Tls {
     pub(crate) fn new(
         address: SocketAddr,
         files: Option<CertificateFiles>,
-        own: impl FnOnce() -> Result<ServerConfig>,
+        own: &Credentials,
     ) -> Result<Self> {
         Ok(match files {
             Some(files) => {
@@ -66,11 +69,13 @@ impl S3Tls {
                 Self {
                     endpoint: TlsEndpoint::reloading(address, tls),
                     certificate: Some(task),
+                    authority: None,
                 }
             }
             None => Self {
-                endpoint: TlsEndpoint::fixed(address, Arc::new(own()?)),
+                endpoint: TlsEndpoint::fixed(address, Arc::new(own.server_without_client_auth()?)),
                 certificate: None,
+                authority: Some(own.authority().clone()),
             },
         })
     }
@@ -91,9 +96,9 @@ impl GatewayPart {
         };
         let client = Client::start(config.client, Arc::clone(&servers) as _, shards);
         client.start_recoding();
-        let (s3_tls, certificate) = match config.s3_tls {
-            Some(tls) => (Some(tls.endpoint), tls.certificate),
-            None => (None, None),
+        let (s3_tls, certificate, authority) = match config.s3_tls {
+            Some(tls) => (Some(tls.endpoint), tls.certificate, tls.authority),
+            None => (None, None, None),
         };
         let gateway = GatewayConfig {
             s3: config.s3,
@@ -124,6 +129,7 @@ impl GatewayPart {
         let listeners = Arc::new(S3Listeners {
             http: bound.s3,
             https: bound.s3_tls,
+            authority,
             greeter: Default::default(),
         });
         client.start_probes(config.probes.map(|disks| ProbeTargets { disks, listeners }));

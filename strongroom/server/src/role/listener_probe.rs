@@ -5,7 +5,10 @@ use anyhow::{Context, Result, ensure};
 use client::ListenerProbe;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
+use host::date::date;
 use host::listen_address::connectable;
+use messages::metadata::WallTime;
+use rustls::pki_types::CertificateDer;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use time::OffsetDateTime;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,6 +17,8 @@ use tokio::net::TcpStream;
 pub(super) struct S3Listeners {
     pub(super) http: Option<SocketAddr>,
     pub(super) https: Option<SocketAddr>,
+    /// The cluster's authority, unless `https` shows a certificate of another one.
+    pub(super) authority: Option<CertificateDer<'static>>,
     pub(super) greeter: Greeter,
 }
 
@@ -39,9 +44,27 @@ impl S3Listeners {
             let now = OffsetDateTime::now_utc().unix_timestamp();
             ensure!(now >= from, "its certificate for S3 is not valid yet");
             ensure!(now <= until, "its certificate for S3 has expired");
+            if let Some(authority) = &self.authority {
+                ensure_clients_accept(authority, now)?;
+            }
         }
         Ok(())
     }
+}
+
+/// Servers ignore the dates of their authority, but OpenSSL, Go and so most S3 clients check them. Up to version 0.5.0, an
+/// authority began by the clock of the first server, and lasted ten years.
+fn ensure_clients_accept(authority: &CertificateDer<'_>, now: i64) -> Result<()> {
+    let (from, until) = ca::validity_seconds(authority)?;
+    let shown = |seconds: i64| date(WallTime(u64::try_from(seconds).unwrap_or(0) * 1000));
+    ensure!(
+        (from..=until).contains(&now),
+        "S3 clients refuse the cluster's authority, which is valid only from {} to {}. If the clock is right, set s3_cert \
+         and s3_key",
+        shown(from),
+        shown(until)
+    );
+    Ok(())
 }
 
 /// A listener at `[::]` also works on a machine that has no `::1`.

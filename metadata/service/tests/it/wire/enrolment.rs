@@ -73,6 +73,19 @@ fn a_server_keeps_its_names() {
     }
 }
 
+/// The metadata servers refuse it themselves, whichever program asks.
+#[test]
+fn a_fixed_term_is_not_renewed() {
+    let world = World::start(&real_disks(), |_| {});
+    let operator = Identity::operator(CLUSTER);
+    let made = world.authority.fixed_term_files(&operator, 1).unwrap();
+    let request = CertificateRequest::with_existing_key(&made.key_pem).unwrap();
+    let servers = asked_by(&world, &held(&world, &request, &made.certificate_pem));
+    let renewed = servers.renew(request.request, Vec::new());
+    let refused = world.outside.block_on(renewed).unwrap_err().to_string();
+    assert!(refused.contains("made with --days"), "{refused}");
+}
+
 /// Another certificate for the same holder, made with the authority's key.
 fn forged(world: &World, identity: &Identity) -> Credentials {
     world.authority.credentials(identity, &[]).unwrap()

@@ -53,9 +53,10 @@ struct NewHolder {
     /// monitor or auditor
     #[arg(long, value_name = "N")]
     node: NodeId,
-    /// Days for which the certificate of an operator, a monitor or an auditor is valid. Commands renew those of operators and monitors
-    #[arg(long, value_name = "DAYS", default_value_t = USUAL_DAYS, value_parser = clap::value_parser!(u32).range(1..=825))]
-    days: u32,
+    /// Days after which the access of an operator, a monitor or an auditor ends [default: 90, and commands renew the
+    /// certificates of operators and monitors]
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..=825))]
+    days: Option<u32>,
     /// The PEM file for key and certificate, which only its owner can read
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
@@ -99,16 +100,6 @@ fn make(home: &ServerFolder, options: &NewHolder, names: &[String]) -> Result<()
     leave_for_report(home, &issued.certificate_pem)?;
     files::write_pair(&options.out, &issued.key_pem, &issued.certificate_pem)?;
     let (out, node) = (options.out.display(), options.node.number());
-    if options.days < USUAL_DAYS && matches!(role, Role::Operator | Role::Monitor) {
-        let flag = if role == Role::Monitor {
-            " --monitor"
-        } else {
-            ""
-        };
-        eprintln!(
-            "note: --days does not end this access, because commands renew the certificate. To end it: strongroom operator rm {node}{flag}"
-        );
-    }
     write_line(&format!(
         "{out} has the key and the certificate of {role} {node}"
     ))
@@ -119,7 +110,7 @@ fn issue(
     home: &ServerFolder,
     role: Role,
     number: NodeId,
-    days: u32,
+    days: Option<u32>,
     names: &[String],
 ) -> Result<CertificateAndKey> {
     let is_server = matches!(role, Role::Storage | Role::Gateway);
@@ -131,9 +122,10 @@ fn issue(
     );
     let (authority, owner) = open_authority(home)?;
     let holder = Identity::server(owner.cluster, role, number);
-    Ok(match is_server {
-        true => authority.server_files(&holder, names)?,
-        false => authority.client_files(&holder, days)?,
+    Ok(match (is_server, days) {
+        (true, _) => authority.server_files(&holder, names)?,
+        (false, Some(days)) => authority.fixed_term_files(&holder, days)?,
+        (false, None) => authority.client_files(&holder, USUAL_DAYS)?,
     })
 }
 
@@ -176,7 +168,7 @@ mod tests {
         write_server_secrets(&home, &server, secrets).unwrap();
 
         let out = folder.path().join("second.pem");
-        let made = issue(&home, Role::Operator, NodeId::new(2), 90, &[]).unwrap();
+        let made = issue(&home, Role::Operator, NodeId::new(2), None, &[]).unwrap();
         files::write_pair(&out, &made.key_pem, &made.certificate_pem).unwrap();
         let held = credentials(&out, &out, &home.ca()).unwrap();
         let holder = Identity::from_certificate(&held.certificate()).unwrap();
