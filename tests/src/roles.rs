@@ -255,6 +255,7 @@ impl Processes {
             let folder = self.folder.join(storage(index));
             fs::create_dir_all(&folder)?;
             let disk = self.disk(index);
+            fs::create_dir_all(&disk)?;
             let keys =
                 format!("listen = \"{port}\"\ndisks = [{disk:?}]\nlook_through_seconds = 5\n");
             let certificate = self.certificate("storage", *id)?;

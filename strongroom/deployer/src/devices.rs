@@ -1,10 +1,11 @@
-//! Names the folders that share a file system, before they become disks. Running servers also see shared drives.
+//! Looks at folders before they become disks: refuses those that are missing, and names those that share a file system.
+//! Running servers also see shared drives.
 
-use super::description::ClusterDescription;
+use super::description::{ClusterDescription, Machine};
 use super::remote::{Server, on_each, servers_of};
 use super::state::ClusterState;
 use super::steps::quoted;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use cluster_status::devices::sharing;
 use messages::admin::ServerRole::Storage;
 use std::collections::BTreeMap;
@@ -15,37 +16,40 @@ pub(super) fn notes(
 ) -> Result<Vec<String>> {
     let mut servers = servers_of(wanted);
     servers.retain(|Server { machine, role, .. }| {
-        let node = state
-            .and_then(|it| it.find(machine, Storage))
-            .map(|it| it.node);
-        let own = || {
-            state
-                .into_iter()
-                .flat_map(|it| &it.disks)
-                .filter(|it| Some(it.node) == node)
-        };
-        let is_new = |folder: &String| {
-            !machine.drain.contains(folder)
-                && own().all(|it| it.folder.as_ref().is_some_and(|it| it != folder))
-        };
-        *role == Storage && !machine.leaving && machine.disks.iter().any(is_new)
+        let has_new = machine.disks.iter().any(|it| is_new(it, machine, state));
+        *role == Storage && !machine.leaving && has_new
     });
-    let mut notes = on_each(&servers, |server| Ok(of_machine(server)))?.concat();
+    let mut notes = on_each(&servers, |server| of_machine(server, state))?.concat();
     notes.extend(state.into_iter().flat_map(|it| it.shared_devices.clone()));
     Ok(notes)
 }
 
-fn of_machine(server: Server<'_>) -> Vec<String> {
+/// Whether a folder is known to hold no disk of the machine's server.
+fn is_new(folder: &String, machine: &Machine, state: Option<&ClusterState>) -> bool {
+    let node = state.and_then(|it| it.find(machine, Storage));
+    let disks = state.into_iter().flat_map(|it| &it.disks);
+    let mut own = disks.filter(|it| node.is_some_and(|known| known.node == it.node));
+    !machine.drain.contains(folder)
+        && own.all(|it| it.folder.as_ref().is_some_and(|it| it != folder))
+}
+
+fn of_machine(server: Server<'_>, state: Option<&ClusterState>) -> Result<Vec<String>> {
     let (name, folders) = (&server.machine.name, &server.machine.disks);
     let words = Vec::from_iter(folders.iter().map(|it| quoted(it))).join(" ");
     let script =
         format!("for folder in / {words}; do stat -L -c %d \"$folder\" 2>/dev/null || echo; done");
     let Ok(printed) = server.as_user(&["sh", "-c", &script]) else {
-        return vec![format!(
+        return Ok(vec![format!(
             "{name} cannot be asked whether its disks are mounted"
-        )];
+        )]);
     };
     let printed = String::from_utf8_lossy(&printed);
+    for (device, folder) in printed.lines().skip(1).zip(folders) {
+        ensure!(
+            !device.is_empty() || !is_new(folder, server.machine, state),
+            "nothing was changed, because the server finds no folder {folder}; mount its disk there, or correct the file"
+        );
+    }
     let mut devices = printed.lines();
     let (system, mut by_device) = (devices.next(), BTreeMap::<_, Vec<String>>::new());
     for (device, folder) in devices
@@ -61,5 +65,5 @@ fn of_machine(server: Server<'_>) -> Vec<String> {
     let note = |(device, folders): (_, Vec<_>)| {
         sharing(&folders, device == system, &format!("a device of {name}"))
     };
-    by_device.into_iter().map(note).collect()
+    Ok(by_device.into_iter().map(note).collect())
 }

@@ -61,7 +61,8 @@ impl Subject {
             far,
             runtime: tokio::runtime::Runtime::new().unwrap(),
         };
-        fs::create_dir(subject.folder()).unwrap();
+        // With the disk of a storage server that joins.
+        fs::create_dir_all(subject.folder().join("storage/disk")).unwrap();
         subject
     }
 

@@ -2,7 +2,9 @@
 
 use super::SOON;
 use super::hall::Hall;
+use serde_json::Value;
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 use strongroom_tests::wait_until;
 
@@ -83,6 +85,7 @@ fn a_file_makes_a_cluster_and_changes_it() {
     give_up_on_the_first_server(&hall, &file);
     hall.run(&["deploy", "apply", &file]);
     assert!(hall.is_whole());
+    assert_shared_space_counts_once(&hall);
     let servers = hall.run(&["server", "ls"]);
     assert!(
         servers.contains("c.hall.test:9100") && servers.contains("rack c"),
@@ -162,6 +165,11 @@ fn a_file_makes_a_cluster_and_changes_it() {
     );
     let c = machine(&hall, "c", address(&hosts, "c"), r#""storage""#, &spinning);
     let file = hall.describe(&[&*a, &leaving, &c, &d, "[settings]\nbackup_keep = 9\n"].concat());
+    let refused = hall.refused(&["deploy", "apply", &file]);
+    assert!(refused.contains("finds no folder"), "{refused}");
+    for disk in 0..3 {
+        fs::create_dir(hall.folder.join(format!("c/slow-{disk}"))).unwrap();
+    }
     let plan = hall.run(&["deploy", "plan", &file]);
     assert!(plan.contains("settings set backup_keep 9"), "{plan}");
     wait_until("d takes the place of b", MOVED, || {
@@ -177,6 +185,17 @@ fn a_file_makes_a_cluster_and_changes_it() {
         .unwrap();
     assert!(of_b.contains("removed"), "{servers}");
     assert!(hall.is_whole());
+}
+
+/// The three disks are on one file system, in three servers. Other tests write there, too, so the figures are not exact.
+fn assert_shared_space_counts_once(hall: &Hall) {
+    let status: Value = serde_json::from_str(&hall.run(&["status", "--json"])).unwrap();
+    let counted = status["capacity"]["raw_free"].as_u64().unwrap();
+    let mut df = Command::new("df");
+    let printed = df.args(["-B1", "--output=avail"]).arg(&hall.folder);
+    let printed = String::from_utf8(printed.output().unwrap().stdout).unwrap();
+    let free: u64 = printed.lines().last().unwrap().trim().parse().unwrap();
+    assert!((1..free / 2 * 3).contains(&counted), "{counted} of {free}");
 }
 
 fn address<'a>(hosts: &[(&str, &'a str)], name: &str) -> &'a str {

@@ -34,6 +34,10 @@ fn add_spinning_disks(cluster: &mut Joined) {
             config.to_str().unwrap(),
             "--admit-disks",
         ];
+        // A folder that is missing may be mistyped.
+        let refused = format!("{:#}", cluster.offline(&admit).unwrap_err());
+        assert!(refused.contains("slow is no folder"), "{refused}");
+        std::fs::create_dir(home.join("slow")).unwrap();
         cluster.offline(&admit).unwrap();
         cluster.storage[at].stop().unwrap();
         cluster.storage[at].start().unwrap();

@@ -39,6 +39,18 @@ impl ConfiguredFolders {
         &self.all
     }
 
+    /// A folder that is missing is mistyped, or its disk is not mounted. Creating it would put a disk on the system's drive.
+    pub(crate) fn ensure_present(&self) -> Result<()> {
+        for folder in &self.all {
+            ensure!(
+                folder.is_dir(),
+                "nothing was admitted, because {} is no folder; mount its disk there, or correct the name",
+                folder.display()
+            );
+        }
+        Ok(())
+    }
+
     pub fn class_of(&self, folder: &Path) -> DiskClass {
         match self.all[self.flash..].iter().any(|it| it == folder) {
             true => DiskClass::Spinning,

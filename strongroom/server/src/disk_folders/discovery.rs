@@ -127,9 +127,6 @@ pub(crate) async fn admit_empty_folders(
     let mut admitted = Vec::new();
     for folder in unused {
         let context = || format!("admitting {}", folder.display());
-        if !folder.exists() {
-            tracing::warn!(folder = %folder.display(), "this folder is created, so no disk of its own is mounted there");
-        }
         let disk = read_or_stamp(folder, owner, &table, upkeep)
             .await
             .with_context(context)?;
@@ -193,6 +190,7 @@ async fn read_or_stamp(
     upkeep: &dyn UpkeepService,
 ) -> Result<DiskId> {
     let StorageIdentity { cluster, node } = owner;
+    // Only `strongroom dev` gets here with a missing folder.
     files::make_folder(folder)?;
     match stamp::read(folder).await? {
         FolderContent::Stamp(stamp) if owner.owns_stamp(&stamp, table) => Ok(stamp.disk),

@@ -120,7 +120,9 @@ impl DiskFolders {
             self.disk_in(folder).is_none() && self.configured.class_of(folder) == class
         };
         let mut free = self.unassigned.iter().filter(suits);
-        free.find(|folder| ensure_empty(folder).is_ok()).cloned()
+        // A folder that never held a disk, and is missing, may be mistyped.
+        free.find(|folder| folder.is_dir() && ensure_empty(folder).is_ok())
+            .cloned()
     }
 
     /// Records a new disk in a folder: that of the lost one, or one without a disk.
@@ -236,6 +238,17 @@ mod tests {
                 .eq([&places[0], &places[2]])
         );
         assert!(DiskFolders::load(data, &disk_paths(data, 4), &table(&[3, 4, 5])).is_err());
+    }
+
+    #[test]
+    fn a_missing_folder_is_not_free() {
+        let scratch = tempfile::tempdir().unwrap();
+        let free = disk_paths(scratch.path(), 2);
+        fs::create_dir(&free[1]).unwrap();
+        let configured = ConfiguredFolders::flash(free.clone());
+        let folders = DiskFolders::discovered(configured, Vec::new(), free.clone());
+        assert_eq!(folders.free_folder(DiskClass::Flash).as_ref(), free.get(1));
+        assert!(!free[0].exists());
     }
 
     /// Only an empty folder takes a new disk. A new file system counts as empty.

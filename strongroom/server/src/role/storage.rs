@@ -211,6 +211,7 @@ async fn serve(options: Options) -> Result<()> {
 }
 
 async fn admit_disks(config: &StorageSettings, servers: &RemoteMetadata) -> Result<()> {
+    config.disks.ensure_present()?;
     let admitted =
         discovery::admit_empty_folders(&config.disks, config.identity(), servers).await?;
     for disk in &admitted {
