@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Metadata servers come first, their leader last of them, then storage servers, then gateways. The program must be
-//! installed before. The storage servers of a rack restart together if reads and uploads go on without that rack.
+//! installed before. On request, the storage servers of a rack restart together if reads and uploads go on without it.
 //! Then the file's replications restart, as far as they run.
 //! The feature level is only raised on request, since no server can go back afterwards.
 
@@ -48,8 +48,12 @@ pub struct Options {
     /// Raise the feature level at the end. You cannot roll back afterwards
     #[arg(long)]
     raise: bool,
-    /// Restart the storage servers one at a time, also where a whole rack may be offline
+    /// Restart the storage servers of a rack together. That is faster, but the data may have no redundancy meanwhile
     #[arg(long)]
+    by_rack: bool,
+    /// The default
+    #[allow(dead_code, reason = "scripts for earlier versions pass it")]
+    #[arg(long, hide = true, conflicts_with = "by_rack")]
     one_by_one: bool,
     /// Restart servers even if they may not stop, as `server may-stop` says. The cluster must still be healthy
     #[arg(long)]
@@ -103,19 +107,18 @@ pub fn run(options: Options) -> Result<()> {
     note_ids(&mut restarts, &servers);
     put_in_order(&mut restarts, leader.as_ref());
     // The answer may change on the way: slots move, and metadata servers of earlier builds name no rack.
-    let dispensable_racks = || match options.one_by_one {
-        true => Ok(Vec::new()),
-        false => cluster.ask(async |servers: &RemoteMetadata| {
+    let dispensable_racks = || {
+        cluster.ask(async |servers: &RemoteMetadata| {
             let slots = AdminService::slots(servers).await;
             Ok(slots
                 .context("asking which racks may be offline")?
                 .dispensable_racks)
-        }),
+        })
     };
     if options.dry_run {
         let (racks, mut left) = (dispensable_racks()?, &restarts[..]);
         while !left.is_empty() {
-            let batch = next_batch(left, || Ok(racks.clone()))?;
+            let batch = next_batch(left, &options, || Ok(racks.clone()))?;
             for restart in batch {
                 let (name, shell, command) =
                     (restart.name_in(batch), &restart.shell, &restart.command);
@@ -139,7 +142,7 @@ pub fn run(options: Options) -> Result<()> {
     leave_out_dead_servers(&mut restarts, cluster)?;
     let mut done = 0;
     while done < restarts.len() {
-        let batch = next_batch(&restarts[done..], dispensable_racks)?;
+        let batch = next_batch(&restarts[done..], &options, dispensable_racks)?;
         if !options.force {
             let nodes: Vec<NodeId> = batch.iter().filter_map(|restart| restart.node).collect();
             may_stop::insist(cluster, &nodes, InMaintenance::Running, timeout).with_context(
@@ -336,15 +339,18 @@ fn leave_out_dead_servers(restarts: &mut Vec<Restart>, cluster: &Cluster) -> Res
     Ok(())
 }
 
-/// The next servers, which restart together: all of a rack that may be offline, or else one.
-fn next_batch(
-    left: &[Restart],
+/// The next servers, which restart together: one, or on request all of a rack that may be offline.
+fn next_batch<'r>(
+    left: &'r [Restart],
+    options: &Options,
     dispensable_racks: impl FnOnce() -> Result<Vec<String>>,
-) -> Result<&[Restart]> {
+) -> Result<&'r [Restart]> {
     let of_rack = left.iter().take_while(|next| next.rack == left[0].rack);
     let count = of_rack.count();
     Ok(match &left[0].rack {
-        Some(rack) if count > 1 && dispensable_racks()?.contains(rack) => &left[..count],
+        Some(rack) if options.by_rack && count > 1 && dispensable_racks()?.contains(rack) => {
+            &left[..count]
+        }
         _ => &left[..1],
     })
 }
@@ -424,6 +430,7 @@ impl Restart {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::{Args, FromArgMatches};
     use messages::metadata::WallTime;
 
     fn server(node: u64, role: ServerRole, address: Option<&str>) -> ServerInfo {
@@ -462,13 +469,22 @@ mod tests {
         let mut restarts = restarts_of_cluster(&servers, &BTreeMap::new(), "{host}").unwrap();
         note_racks(&mut restarts, &servers);
         put_in_order(&mut restarts, None);
-        let (mut left, mut batches) = (&restarts[..], Vec::new());
-        while !left.is_empty() {
-            let batch = next_batch(left, || Ok(vec!["a".to_owned()])).unwrap();
-            batches.push(batch.iter().map(|it| &*it.command).collect::<String>());
-            left = &left[batch.len()..];
+        for (line, expected) in [
+            ("upgrade file", "s1 s2 s5 s8 s3 s6 s4 s7"),
+            ("upgrade file --one-by-one", "s1 s2 s5 s8 s3 s6 s4 s7"),
+            ("upgrade file --by-rack", "s1 s2 s5 s8 s3s6 s4 s7"),
+        ] {
+            let command = Options::augment_args(clap::Command::new("upgrade"));
+            let given = command.try_get_matches_from(line.split(' ')).unwrap();
+            let options = Options::from_arg_matches(&given).unwrap();
+            let (mut left, mut batches) = (&restarts[..], Vec::new());
+            while !left.is_empty() {
+                let batch = next_batch(left, &options, || Ok(vec!["a".to_owned()])).unwrap();
+                batches.push(batch.iter().map(|it| &*it.command).collect::<String>());
+                left = &left[batch.len()..];
+            }
+            assert_eq!(batches.join(" "), expected, "{line}");
         }
-        assert_eq!(batches, ["s1", "s2", "s5", "s8", "s3s6", "s4", "s7"]);
     }
 
     /// Metadata servers are restarted first, their leader last of them, and gateways at the end.
