@@ -29,6 +29,7 @@ from stored_cluster import (
     OPENED_AT,
     S3,
     Cluster,
+    await_disk_copy,
     content,
     digest,
     eventually,
@@ -776,16 +777,6 @@ def after_the_backup(contents: Contents):
         time.sleep(11)
         eventually(is_noted)
     contents.facts["later"] = contents.answers()
-
-
-def await_disk_copy(cluster: Cluster):
-    now = cluster.now().timestamp()
-
-    def has_everything():
-        copy = cluster.json("recovery", "status")["disk_copy"]["on"]
-        assert (copy["complete_at"] or 0) >= 1000 * now and not copy["files_lacking_replicas"], copy
-
-    eventually(has_everything)
 
 
 def policy(action: str, **further) -> str:

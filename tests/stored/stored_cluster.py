@@ -195,6 +195,19 @@ def eventually(check):
         time.sleep(0.2)
 
 
+def await_disk_copy(cluster: Cluster) -> None:
+    """Waits until the copy on the disks has all that was acknowledged so far."""
+    now = cluster.now().timestamp()
+
+    def has_everything() -> None:
+        state = cluster.json("recovery", "status")["disk_copy"]
+        assert isinstance(state, dict), state
+        copy = state["on"]
+        assert (copy["complete_at"] or 0) >= 1000 * now and not copy["files_lacking_replicas"], copy
+
+    eventually(has_everything)
+
+
 def content(name: str, length: int) -> bytes:
     """Bytes that differ for each name."""
     return hashlib.shake_128(name.encode()).digest(length)

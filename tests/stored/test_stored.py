@@ -21,6 +21,7 @@ from stored_cluster import (
     OPENED_AT,
     SERVERS,
     Cluster,
+    await_disk_copy,
     content,
     digest,
     eventually,
@@ -72,6 +73,7 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
         shutil.copytree(cluster.folder / "kept/backup", cluster.folder / METADATA[0] / BACKUP)
     start(cluster, *SERVERS)
     assert cluster.json("metadata", "level")["level"] == expected["level"]
+    assert cluster.json("settings")["settings"]["backup_hours"]["value"] == 24
     rows_are_equal(cluster)
     is_answered(cluster, answers)
     cluster.run("check", "--deep")
@@ -83,6 +85,7 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
         has_all_layouts(cluster, answers)
 
     raise_level(cluster)
+    gets_copy_on_the_disks(cluster, expected)
     is_answered(cluster, answers)
     written = write(cluster, expected)
     if "media" in expected:
@@ -228,6 +231,15 @@ def raise_level(cluster: Cluster):
     if levels["level"] < highest:
         cluster.run("metadata", "raise")
     assert cluster.json("metadata", "level")["level"] == highest
+
+
+def gets_copy_on_the_disks(cluster: Cluster, expected: dict[str, Any]) -> None:
+    """An upgraded cluster needs attention until it has a recovery key, and needs no setting."""
+    if expected["level"] < 8:
+        assert cluster.attempt("status").returncode == 3
+        cluster.run("recovery", "new-key", "--out", cluster.scratch / "recovery.key")
+    await_disk_copy(cluster)
+    cluster.until_it_works("status")
 
 
 def rows_are_equal(cluster: Cluster):
