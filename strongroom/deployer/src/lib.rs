@@ -245,11 +245,7 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
     let mut first = Vec::new();
     if let Some(state) = &mut state {
         first = moves::of_other_servers(wanted, state, target)?;
-        first.extend(take_back::shut_out_lost_servers(
-            wanted,
-            state,
-            target.cluster_id()?,
-        )?);
+        take_back::refuse_lost_servers(wanted, state, target.cluster_id()?)?;
     }
     let mut plan = plan::plan(wanted, state.as_ref());
     plan.steps.splice(..0, first);

@@ -43,7 +43,7 @@ const DESTROYS: &str = "STRONGROOM_TEST_DESTROYS";
 /// After the loss of all system disks and two data disks, with the other disks in other machines, one command brings back
 /// every object that was acknowledged 10 s before. New disks and servers have short names. The
 /// restore takes neither an older state nor an unknown authority by itself. Before that, an idle cluster copies nothing,
-/// and `deploy apply` takes back a reinstalled machine.
+/// and `deploy apply` takes back a reinstalled machine, once an operator has revoked its servers.
 /// Method: three machines at 4+2 with the commands of the manual, under load, after a recoding.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_data_disks_and_the_recovery_key_restore_everything() {
@@ -447,6 +447,15 @@ impl<'h> Site<'h> {
         self.lose_system_disks(&["c"]);
         let minutes = (2 + self.patience.as_secs() / 60).to_string();
         let apply = ["deploy", "apply", &self.file, "--minutes", &minutes];
+        // Its folders may only be unmounted.
+        let refused = self.hall.refused(&apply);
+        assert!(!self.hall.run(&["server", "ls"]).contains("removed"));
+        let lines = refused.lines();
+        let commands = Vec::from_iter(lines.filter_map(|it| it.strip_prefix("  strongroom ")));
+        assert_eq!(commands.len(), 2, "{refused}");
+        for command in commands {
+            self.hall.run(&Vec::from_iter(command.split(' ')));
+        }
         let printed = self.hall.run(&apply);
         assert!(printed.contains("the cluster is healthy"), "{printed}");
         assert_eq!(self.serving(), before);

@@ -206,6 +206,10 @@ def lose_storage_server(life: Life, name: str, server: str) -> None:
 def deploy(life: Life, name: str) -> None:
     site, line = life.sites[name], f"deploy apply {name}/cluster.toml"
     if life.halls[name].troubles:
+        # It removes no server by itself, and names the commands for those that look lost.
+        refusal = site.ask(f"deploy plan {name}/cluster.toml").text
+        for command in re.findall(r"^  strongroom (server revoke \w+)$", refusal, re.MULTILINE):
+            life.must(name, site.run(command), "revoking a lost server")
         # It joins the servers, and would then wait in vain for a whole cluster.
         site.run(f"{line} --minutes 0")
     else:
