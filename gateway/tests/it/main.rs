@@ -5,6 +5,7 @@ mod accounts;
 mod acl;
 mod admin;
 mod anonymous;
+mod aws_cli;
 mod batch;
 mod bucket;
 mod checksums;
