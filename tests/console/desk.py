@@ -18,7 +18,7 @@ class Desk:
     def __init__(self, stack):
         self.stack, self.url = stack, ""
         ports = " ".join(f"{it} 127.0.0.1:0" for it in ("--s3", "--s3-tls", "--admin"))
-        dev = self.start(f"dev --trial --audit --disks 3 --data data {ports}", "first")
+        dev = self.start(f"dev --trial --disks 3 --data data {ports}", "first")
         while (line := dev.stdout.readline()) != "ready\n":
             assert line
             self.url = line.split()[1] if line.startswith("s3") and "https" in line else self.url

@@ -124,7 +124,7 @@ class Hall:
             shell(f"rmdir {folder}/lost+found; chmod 700 {folder}; rm {it}.image")
 
     def _describe(self) -> None:
-        lines = ['profile = "4+2"', "[settings]", "audit = true", "[commands]", 'user = ""']
+        lines = ['profile = "4+2"', "[commands]", 'user = ""']
         lines += ['shell = "ip netns exec {server} sh -c"', f'program = "{self.program}"']
         lines += [f'data = "{self.folder}/{{server}}/{{role}}"']
         for verb in ("start", "restart", "stop"):

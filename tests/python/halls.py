@@ -95,7 +95,7 @@ class Hall:
 
     def start(self):
         flags = [word for pair in self.addresses.items() for word in pair]
-        command = [self.program, "dev", "--trial", "--audit", "--s3-behind-tls", "--disks", "3"]
+        command = [self.program, "dev", "--trial", "--s3-behind-tls", "--disks", "3"]
         flags += ["--data", self.data]
         log = self.desk / f"{self.name}.log"
         with self.inside(), log.open("a") as file:

@@ -191,6 +191,13 @@ impl Joined {
 
     fn complete(mut self, metadata: usize, storage: usize, profile: &str) -> Result<Self> {
         self.init(profile)?;
+        if self.machines.keys.contains(&"audit = false") {
+            // `init` has turned it on, and a file cannot turn it off.
+            let off = ["settings", "set", "audit", "false"];
+            let second = self.operator_made_in(&self.first)?;
+            self.command(&off)?;
+            self.offline(&[&off[..], &["--cluster", &second]].concat())?;
+        }
         for _ in 1..metadata {
             let joined = self.join_metadata()?;
             self.command(&["metadata", "add", &joined.to_string()])?;

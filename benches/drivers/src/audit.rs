@@ -44,8 +44,8 @@ struct Cost {
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     crate::build_servers()?;
     let programs = workspace.target().join("dist");
-    let without = start(&programs, "bench-audit-off", &[])?;
-    let with = start(&programs, "bench-audit-on", &["audit = true"])?;
+    let without = start(&programs, "bench-audit-off", &["audit = false"])?;
+    let with = start(&programs, "bench-audit-on", &[])?;
     let setups = [
         Setup::new(&programs, &without, "http", "level 0")?,
         Setup::new(&programs, &without, "https", LABEL)?,

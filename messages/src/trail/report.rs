@@ -89,7 +89,7 @@ pub struct AuditGap {
 pub enum GapCause {
     /// The audit was off.
     Off,
-    /// The server is no member, and no member has its records.
+    /// The server is no member, and neither the data disks nor a member have its records.
     NotHandedOver,
     /// The server is a member, and does not answer.
     NoAnswer,
@@ -97,7 +97,7 @@ pub enum GapCause {
     Expired,
     /// The trail is not whole.
     Damaged,
-    /// The metadata was restored from a backup, which has no trails.
+    /// The metadata was restored. Servers that had joined after its state are not known.
     Restored,
     /// An earlier build has recorded the requests. Only the report for a bucket's owner lacks them.
     NoLabels,
@@ -107,11 +107,13 @@ impl fmt::Display for GapCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Off => "its audit was off",
-            Self::NotHandedOver => "it is no member, and no member has its records",
+            Self::NotHandedOver => "it is no member, and no record of that time has survived it",
             Self::NoAnswer => "it does not answer, or cannot read its trail",
             Self::Expired => "its records were older than audit_days, and are removed",
             Self::Damaged => "its trail is not whole",
-            Self::Restored => "the metadata was restored from a backup, which has no trails",
+            Self::Restored => {
+                "the metadata was restored, and knows no server that joined in that time"
+            }
             Self::NoLabels => {
                 "an earlier build did not record the labels of readers; ask an auditor"
             }

@@ -90,6 +90,23 @@ fn messages_about_the_copy_on_the_disks_stay_the_same() {
         Err(CopyError::Superseded),
     ];
     golden("disk-copy-answers", &answers);
+    let part = TrailPartName::of("server-1/trail-00000002", 3, "header".into(), 4, b"abc");
+    let calls = [
+        CopyCall::ListTrails {
+            prefix: "server-1/".into(),
+            after: "server-1/trail-00000001".into(),
+            most: 5,
+        },
+        CopyCall::WriteTrail(part.clone(), "abc".into()),
+        CopyCall::ReadTrail(part.clone(), Some((1, 2))),
+        CopyCall::VerifyTrail(part.clone()),
+        CopyCall::RemoveTrails(vec![part.clone()]),
+    ];
+    golden("disk-trail-calls", &calls);
+    golden(
+        "disk-trail-parts",
+        &CopyAnswer::TrailParts(vec![part], true),
+    );
     let progress = DiskCopyProgress {
         complete_at: Some(WallTime(2000)),
         behind_ms: 1500,

@@ -4,7 +4,8 @@
 //! leader: copies the frames into its own trail --> the server stops answering --> copies the rest --> removes it
 //! ```
 //!
-//! The frames stay as they are, so their chain and their anchor still verify them. They now leave with the leader's own
+//! A server whose trail is on the data disks sends no frames: it gives the disks its last records, and only its end is
+//! handed over. Otherwise the frames stay as they are, so their chain and their anchor still verify them. They now leave with the leader's own
 //! trail, and expire with it. A server that does not answer is removed without its trail; reports name the gap.
 
 use crate::state::{Audit, CallAudit, HandoverProgress};
@@ -137,8 +138,16 @@ impl Audit {
                 .values()
                 .all(|sent| *sent >= records);
         }
-        let page = match request.close {
-            Some(false) => TrailPage::default(),
+        let on_disks = match (self.recorder.get(), &request.query) {
+            (Some(recorder), None) => recorder.flush_to_disks().await,
+            _ => None,
+        };
+        let page = match (request.close, on_disks) {
+            (Some(false), _) => TrailPage::default(),
+            (_, Some(head)) => TrailPage {
+                head,
+                ..TrailPage::default()
+            },
             _ => self.own_trail_page(request.from, request.query).await?,
         };
         Ok(PeerPage { page, is_exported })

@@ -1,7 +1,7 @@
 //! The audit: who has asked a metadata server for what (`docs/design/audit.md`).
 //!
 //! ```text
-//! call --> recording --> trail (`trail/`, a crate of its own) --> export to sinks, moving to a store
+//! call --> recording --> trail (`trail/`, a crate of its own) --> the data disks, a locked store, sinks
 //!                          |-- anchors: its end goes into the replicated log
 //!                          `-- reading --> selection --> reports
 //! ```
@@ -11,6 +11,7 @@
 //! | `recording.rs`, `switch.rs`, `fence.rs` | record each call before it is answered |
 //! | `subject.rs`, `buckets.rs`, `data_events.rs`, `outcome.rs` | what a record says |
 //! | `anchors.rs`, `handover.rs` | keep a trail provably whole, also when its server leaves |
+//! | `on_disks.rs` | keeps it on the data disks |
 //! | `export.rs`, `stored_trails.rs` | copies outside the cluster |
 //! | `reading.rs`, `coverage.rs`, `selection.rs`, `bucket_report.rs` | verify trails, and report from them |
 //!
@@ -25,6 +26,7 @@ mod data_events;
 mod export;
 mod fence;
 mod handover;
+mod on_disks;
 mod outcome;
 mod reading;
 mod recording;

@@ -3,7 +3,7 @@
 //! ```text
 //! trail of a member --> its records
 //!        `--> pieces that a former member has handed over --> its records, verified by its own chain and anchor
-//! files that a former member has moved to the store, if it has not handed over all --> the same
+//! what the data disks and the store have of a former member, or of one that does not answer --> the same
 //! ```
 //!
 //! Every server that was ever a metadata server has a result: for each moment of its life there are records or a gap.
@@ -56,9 +56,18 @@ pub struct TrailCheck {
     pub broken: Option<ChainBreak>,
     /// The server to which it has handed its trail.
     pub heir: Option<NodeId>,
-    /// Whether files of it may be in the store.
+    /// Whether files of it may be on the data disks or in the store.
     #[serde(default)]
     is_stored: bool,
+    /// Whether it is a member that has not answered.
+    #[serde(default)]
+    is_silent: bool,
+    /// Whether what it has handed over may have expired with the trail of its heir.
+    #[serde(default)]
+    is_heir_trimmed: bool,
+    /// The records that its stored files lack at their beginning, although they have not expired.
+    #[serde(default)]
+    lacks_beginning: Option<ChainBreak>,
     /// Whether it was read to its end.
     pub is_complete: bool,
     /// Up to which record the server may describe its frames.
@@ -93,31 +102,24 @@ impl TrailReading {
             (node, check)
         };
         let mut trails: BTreeMap<_, _> = nodes.chain(members.iter().copied()).map(check).collect();
-        // A restore makes the first server of its incarnation. Servers that joined after the backup have no rows.
-        let incarnation = |node: NodeId| id::decompose(node.get()).map_or(0, |(it, ..)| it);
-        let first =
-            |server: &&&ServerInfo| (std::cmp::Reverse(incarnation(server.node)), server.node);
-        let restored = servers.iter().min_by_key(first);
-        if let Some(restored) = restored.filter(|server| incarnation(server.node) > 0)
-            && let Some(trail) = trails.get_mut(&restored.node)
-        {
-            trail.coverage.gaps.push(AuditGap {
-                server: restored.node,
-                from: WallTime(0),
-                until: Some(restored.admitted),
-                cause: GapCause::Restored,
-            });
+        for gap in gaps_of_restores(&servers, anchors) {
+            if let Some(trail) = trails.get_mut(&gap.server) {
+                trail.coverage.gaps.push(gap);
+            }
         }
         Self { trails }
     }
 
-    /// The former members whose files in the store are to be read, after the trails of all members. They are read like
-    /// those.
+    /// The servers whose stored files are to be read, after the trails of all members. They are read like those.
     pub fn stored_trails(&self) -> Vec<NodeId> {
-        let is_handed_over = |trail: &TrailCheck| matches!(trail.left, Some((_, Some(_))));
         let trails = self.trails.values();
-        let stored = trails.filter(|it| it.is_stored && !it.is_member && !is_handed_over(it));
+        let stored = trails.filter(|it| it.is_stored && it.is_absent() && !it.is_read_to_its_end());
         stored.map(|trail| trail.server).collect()
+    }
+
+    /// Whether a server is asked for its own trail. Otherwise another one reads its stored files.
+    pub fn answers_for_itself(&self, server: NodeId) -> bool {
+        self.trails.get(&server).is_some_and(|it| !it.is_absent())
     }
 
     /// Notes what the first page of a member says about its trail.
@@ -158,18 +160,22 @@ impl TrailReading {
         }
     }
 
-    /// Notes that the rest of a member's trail cannot be read.
+    /// Notes that a member does not give the rest of its trail.
     pub fn give_up(&mut self, member: NodeId) {
         if let Some(trail) = self.member(member) {
-            trail.coverage.interrupt(GapCause::NoAnswer);
-            trail.coverage.close(None);
+            trail.is_silent = true;
         }
     }
 
-    /// Ends the trails of former members, after those of all members.
+    /// Ends the trails of former and silent members, after all others.
     pub fn finish(&mut self) {
-        for trail in self.trails.values_mut().filter(|trail| !trail.is_member) {
-            trail.end_former();
+        for trail in self.trails.values_mut() {
+            if trail.is_silent {
+                trail.coverage.interrupt(GapCause::NoAnswer);
+                trail.coverage.close(None);
+            } else if !trail.is_member {
+                trail.end_former();
+            }
         }
     }
 
@@ -220,7 +226,7 @@ impl TrailReading {
             };
             let HandoverPart::Pieces(pieces) = part else {
                 if let Some(former) = self.former(from) {
-                    former.note_departure(record.time, &part, server, is_trimmed);
+                    former.note_departure(record.time, &part, is_trimmed);
                 }
                 take(server, record);
                 continue;
@@ -236,12 +242,12 @@ impl TrailReading {
     }
 
     fn member(&mut self, server: NodeId) -> Option<&mut TrailCheck> {
-        self.trails.get_mut(&server).filter(|it| it.is_member)
+        self.trails.get_mut(&server).filter(|it| !it.is_absent())
     }
 
-    /// A member has its trail itself, whatever it has handed over before.
+    /// A member that answers has its trail itself, whatever it has handed over before.
     fn former(&mut self, server: NodeId) -> Option<&mut TrailCheck> {
-        self.trails.get_mut(&server).filter(|it| !it.is_member)
+        self.trails.get_mut(&server).filter(|it| it.is_absent())
     }
 }
 
@@ -268,6 +274,9 @@ impl TrailCheck {
             broken: None,
             heir: None,
             is_stored: anchor.is_some_and(|anchor| anchor.is_stored),
+            is_silent: false,
+            is_heir_trimmed: false,
+            lacks_beginning: None,
             is_complete: false,
             chain: ChainCheck::new([head, lost, signed].into_iter().flatten()),
             coverage: Coverage::new(server, admitted),
@@ -277,6 +286,23 @@ impl TrailCheck {
         };
         check.begin_at(anchor.map(|anchor| anchor.begins).unwrap_or_default());
         check
+    }
+
+    fn is_absent(&self) -> bool {
+        !self.is_member || self.is_silent
+    }
+
+    /// Where its trail ended when it left for good, and when that was.
+    fn last_end(&self) -> Option<(WallTime, TrailHead)> {
+        let (time, end) = self.left.filter(|_| !self.is_member)?;
+        // Otherwise it was a member again later.
+        let end = end.filter(|end| end.records >= self.anchored || self.is_cut)?;
+        Some((time, end))
+    }
+
+    /// Whatever a server has recorded after its handover was never answered.
+    fn is_read_to_its_end(&self) -> bool {
+        (self.last_end()).is_some_and(|(_, end)| self.chain.records() >= end.records)
     }
 
     /// Notes that the records before were removed as planned, unless some were read.
@@ -302,10 +328,14 @@ impl TrailCheck {
 
     /// The same for a piece in the store. The store may have removed the first files once their locks had ended.
     fn is_new_in_store(&mut self, piece: &TrailPiece) -> bool {
+        if self.is_read_to_its_end() {
+            return false;
+        }
         let Some((before, after)) = ends_of(piece) else {
             return true;
         };
         if self.records == 0 && before.records > self.chain.records() {
+            self.lacks_beginning = self.chain.clone().advance(before, after);
             self.chain = std::mem::take(&mut self.chain).from(before);
             self.coverage.interrupt(GapCause::NotHandedOver);
         }
@@ -318,19 +348,11 @@ impl TrailCheck {
         self.coverage.add(record);
     }
 
-    fn note_departure(
-        &mut self,
-        time: WallTime,
-        how: &HandoverPart,
-        heir: NodeId,
-        is_trimmed: bool,
-    ) {
+    fn note_departure(&mut self, time: WallTime, how: &HandoverPart, is_trimmed: bool) {
         let mut end = None;
         if let HandoverPart::End(head) = *how {
-            if is_trimmed {
-                self.begin_at(head);
-            }
-            (end, self.heir) = (Some(head), Some(heir));
+            self.chain.expect(head);
+            (end, self.is_heir_trimmed) = (Some(head), is_trimmed);
         }
         if self.left.is_none_or(|(before, _)| before <= time) {
             self.left = Some((time, end));
@@ -352,29 +374,61 @@ impl TrailCheck {
     }
 
     fn end_former(&mut self) {
-        let until = match self.left {
-            Some((time, Some(end))) => {
-                // Otherwise it was a member again later.
-                let is_last = end.records >= self.anchored || self.is_cut;
-                if is_last && end.records >= self.chain.records() {
-                    let differs = (end != self.chain.head()).then(|| ChainBreak {
-                        record: self.chain.records() + 1,
-                        what: format!(
-                            "it is not the trail of {} records that was handed over",
-                            end.records
-                        ),
-                    });
-                    self.note_break(differs);
-                    return self.end(Some(time));
-                }
-                self.removed_at
+        let has_expired = self.records == 0 && self.removed > 0 && self.removed >= self.anchored;
+        if let Some((time, end)) = self.last_end() {
+            // A stored trail does not expire with that of its heir.
+            if self.is_heir_trimmed && !self.is_stored || has_expired {
+                self.begin_at(end);
             }
+            self.broken = self.lacks_beginning.take().or(self.broken.take());
+            if end.records >= self.chain.records() {
+                let differs = (end != self.chain.head()).then(|| ChainBreak {
+                    record: self.chain.records() + 1,
+                    what: format!(
+                        "it is not the trail of {} records that was handed over",
+                        end.records
+                    ),
+                });
+                self.note_break(differs);
+                return self.end(Some(time));
+            }
+        }
+        let until = match self.left {
             Some((time, None)) => Some(time),
-            None => self.removed_at,
+            _ => self.removed_at,
         };
+        if has_expired {
+            return self.end(until);
+        }
         self.coverage.interrupt(GapCause::NotHandedOver);
         self.coverage.close(until);
     }
+}
+
+/// A restore makes the first server of its incarnation. Servers that joined after the restored state have no rows, so
+/// nothing is known from the last time that those rows show.
+fn gaps_of_restores(servers: &[&ServerInfo], anchors: &[TrailAnchor]) -> Vec<AuditGap> {
+    let incarnation = |node: NodeId| id::decompose(node.get()).map_or(0, |(it, ..)| it);
+    let mut restored = BTreeMap::<u8, &ServerInfo>::new();
+    for server in servers.iter().filter(|it| incarnation(it.node) > 0) {
+        let first = restored.entry(incarnation(server.node)).or_insert(server);
+        if server.node < first.node {
+            *first = server;
+        }
+    }
+    let times = servers.iter().map(|it| (it.node, it.admitted));
+    let times = times.chain(anchors.iter().map(|it| (it.node, it.noted)));
+    let gap = |(number, server): (u8, &ServerInfo)| {
+        let is_earlier = |(node, time): &_| incarnation(*node) < number && *time < server.admitted;
+        let earlier = times.clone().filter(is_earlier).map(|(_, time)| time);
+        AuditGap {
+            server: server.node,
+            from: earlier.max().unwrap_or_default(),
+            until: Some(server.admitted),
+            cause: GapCause::Restored,
+        }
+    };
+    restored.into_iter().map(gap).collect()
 }
 
 /// The trail before and after a piece. `None`: it is damaged.

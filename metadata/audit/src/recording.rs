@@ -34,7 +34,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::HashSet;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -114,6 +114,8 @@ impl CallAudit {
             trail,
             node,
             has_run,
+            has_skipped: AtomicBool::new(false),
+            copier: tokio::sync::Mutex::default(),
             noted_on: Mutex::default(),
             disclosed: Mutex::new((Instant::now(), HashSet::new())),
             // Commands of different runs are told apart by the time at which the run began.
@@ -357,7 +359,15 @@ impl Audit {
                     .await?;
                 PendingRecord::Begun(recorder.begin(self, caller, path, body).await?)
             }
-            None => PendingRecord::Off { caller, path, body },
+            None => {
+                if let Some(recorder) = self.recorder.get()
+                    && !recorder.has_skipped.load(Ordering::Acquire)
+                    && audit_kind(audit_rule(path)).is_some()
+                {
+                    recorder.has_skipped.store(true, Ordering::Release);
+                }
+                PendingRecord::Off { caller, path, body }
+            }
         })
     }
 

@@ -2,10 +2,10 @@
 
 use messages::trail::TrailPosition;
 use metadata_core::Core;
-use metadata_trail::AuditTrail;
+use metadata_trail::{AuditTrail, TrailCopier};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -33,6 +33,10 @@ pub struct CallAudit {
     pub(crate) node: NodeId,
     /// Whether the server may have answered calls in an earlier run.
     pub(crate) has_run: bool,
+    /// Whether it has answered a call without a record in this run.
+    pub(crate) has_skipped: AtomicBool,
+    /// How far the data disks have the trail.
+    pub(crate) copier: tokio::sync::Mutex<TrailCopier>,
     /// Whether the audit was on when this run last looked.
     pub(crate) noted_on: Mutex<Option<bool>>,
     /// Since when, and which gateway has got which access key since.

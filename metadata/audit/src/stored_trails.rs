@@ -68,7 +68,7 @@ impl Audit {
             .start("moving of the audit", schedule, self, job);
     }
 
-    /// A page of what a former server has moved. It is empty if this server has no store.
+    /// A page of what another server has on the data disks and in the store. It is empty if this server has neither.
     pub async fn stored_trail_page(
         &self,
         former: NodeId,
@@ -117,7 +117,7 @@ impl Audit {
     }
 
     /// Returns once the rows have the key of this server's files.
-    async fn keep_trail_key(&self, recorder: &CallAudit) -> Result<(), MoveError> {
+    pub(crate) async fn keep_trail_key(&self, recorder: &CallAudit) -> Result<(), MoveError> {
         let (node, own) = (recorder.node, recorder.trail.key());
         let row = || self.core.read(move |store| TRAIL_ANCHORS.get(store, &node));
         let mut sealed = row().await?.unwrap_or_default().key;
@@ -144,7 +144,10 @@ impl Audit {
     }
 
     /// `None`: the server has moved nothing, or this one has no store.
-    async fn stored_trail(&self, server: NodeId) -> Result<Option<StoredTrail>, MetadataError> {
+    pub(crate) async fn stored_trail(
+        &self,
+        server: NodeId,
+    ) -> Result<Option<StoredTrail>, MetadataError> {
         let row = self
             .core
             .read(move |store| TRAIL_ANCHORS.get(store, &server));

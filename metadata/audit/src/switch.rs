@@ -11,6 +11,7 @@ use messages::trail::{AuditKind, AuditRecord};
 use metadata_raft::RaftNode;
 use metadata_state::feature_level;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use types::cluster_settings::{Setting, SettingValues};
 use types::codec;
@@ -36,13 +37,17 @@ impl Audit {
             }
             (is_on, noted.replace(is_on))
         };
+        if was_on == Some(is_on) {
+            return is_on.then_some(recorder);
+        }
+        let is_empty = recorder.trail.head().records == 0;
+        let has_answered = recorder.has_run || recorder.has_skipped.load(Ordering::Acquire);
         let subject = match was_on {
-            Some(was_on) if was_on == is_on => return is_on.then_some(recorder),
-            Some(_) => SWITCHED,
             // A server that was never audited needs no file for a trail.
-            None if !is_on && recorder.trail.head().records == 0 => return None,
-            None if recorder.has_run => RESTART,
-            None => FIRST_START,
+            None if !is_on && is_empty => return None,
+            _ if is_on && is_empty && !has_answered => FIRST_START,
+            Some(_) => SWITCHED,
+            None => RESTART,
         };
         let record = AuditRecord {
             time: self.core.log.wall_now(),
@@ -58,6 +63,17 @@ impl Audit {
             .append_later(vec![codec::encode(&record)])
             .await;
         is_on.then_some(recorder)
+    }
+
+    /// Returns once the trail has everything that was appended, such as the record that the audit is on.
+    ///
+    /// # Errors
+    /// When the trail cannot be written.
+    pub async fn sync(&self) -> Result<(), MetadataError> {
+        match self.recorder.get() {
+            Some(recorder) => recorder.append(&[]).await,
+            None => Ok(()),
+        }
     }
 
     /// Brings this server up to date, and returns the values in its file.

@@ -62,6 +62,7 @@
 //!         directories may give roles and labels
 //! 10      ticks record the date, and a retention also lasts until its date; lifecycle rules note when they were set
 //!         rows are compact; small blobs may have even shards; the catalogue of the copy on the disks may have parts
+//! 11      audit trails are kept on the data disks, under keys that the rows have
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -233,6 +234,8 @@ pub const EVEN_SHARDS: u32 = types::profile::Cut::FEATURE_LEVEL;
 pub const LONG_CATALOGUES: u32 = 10;
 /// While many repairs are counted, the status has the last count.
 pub const SLOW_RECOUNTS: u32 = 10;
+/// Audit trails are kept on the data disks.
+pub const TRAILS_ON_DISKS: u32 = 11;
 
 /// The level of the cluster half.
 ///

@@ -1,4 +1,4 @@
-//! A file that a disk keeps for a restore: a part of the metadata's copy, or a group table.
+//! A file that a disk keeps for a restore: a part of the metadata's copy or of an audit trail, or a group table.
 //!
 //! ```text
 //! "STRKEPT1" | u32 length | content | zeros up to a whole block
@@ -9,7 +9,7 @@
 use disk::{BLOCK, Buffer};
 
 const MAGIC: &[u8; 8] = b"STRKEPT1";
-const HEADER_BYTES: usize = MAGIC.len() + 4;
+pub(crate) const HEADER_BYTES: usize = MAGIC.len() + 4;
 
 /// The name of the group table of an incarnation.
 pub fn group_table_name(incarnation: u8) -> String {

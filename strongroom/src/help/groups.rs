@@ -11,7 +11,7 @@ pub(super) const GROUPS: &[Group] = &[
     Group {
         heading: "Make a cluster",
         commands: &[
-            ("dev", &["--trial --audit", "--disks 12 --profile 8+3 --metadata 3"]),
+            ("dev", &["--trial", "--disks 12 --profile 8+3 --metadata 3"]),
             ("deploy", &["plan cluster.toml", "apply cluster.toml", "restore cluster.toml --recovery-key recovery.key --dry-run"]),
             ("upgrade", &["cluster.toml"]),
         ],
@@ -86,7 +86,7 @@ pub(super) const GROUPS: &[Group] = &[
             ("recode", &["start corpus --profile 8+3", "status"]),
             ("scrub", &["start disk17", "status"]),
             ("check", &[""]),
-            ("settings", &["", "set audit true"]),
+            ("settings", &["", "set audit_days 3650"]),
         ],
     },
     Group {

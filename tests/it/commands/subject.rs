@@ -217,7 +217,7 @@ fn trial(name: &str) -> Cluster {
         parity: 1,
     };
     let listen = free_ports(1).unwrap().to_string();
-    let flags = ["--trial", "--audit", "--metadata-listen", &listen];
+    let flags = ["--trial", "--metadata-listen", &listen];
     Cluster::start_with(name, shape, &flags).unwrap()
 }
 

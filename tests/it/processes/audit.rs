@@ -1,5 +1,6 @@
 //! The audit trail: who read what, proven.
 
+mod on_disks;
 mod readers;
 mod switch;
 
@@ -28,7 +29,7 @@ pub(super) const AUDITED: Machines = Machines {
     apart: false,
     clocks: false,
     log_mib: None,
-    keys: &["audit = true", "log_file_mib = 1"],
+    keys: &["log_file_mib = 1"],
 };
 pub(super) const BUCKET: &str = "corpus";
 
@@ -53,15 +54,10 @@ fn has(rows: &[Value], fields: &[(&str, &str)]) -> bool {
 /// A gateway's refusals are recorded, with what is known of the sender: nothing but the key that it names if the
 /// signature is wrong. The owner of a bucket that is hidden from a user can see who has looked for it.
 /// Method: a wrong secret, a request without a signature, an object that a policy closes, and a bucket with a label above
-/// the user's. The audit is turned on and off by command.
+/// the user's. Then the audit is turned off by command.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_requests_are_recorded() {
-    let unaudited = Machines {
-        keys: &["log_file_mib = 1"],
-        ..AUDITED
-    };
-    let cluster = Joined::start_on("joined-audit-refused", unaudited, 1, 1, 1).unwrap();
-    (cluster.command(&["settings", "set", "audit", "true"])).unwrap();
+    let cluster = Joined::start_on("joined-audit-refused", AUDITED, 1, 1, 1).unwrap();
     let keys = cluster.credentials().unwrap();
     let client = client_of(&cluster, &cluster.gateway);
     make_bucket(&client, BUCKET).await;
@@ -438,7 +434,7 @@ async fn kills_lose_no_record_of_an_answered_read() {
         let (code, text) = verify(&cluster);
         assert_eq!(code, Some(0), "{text}");
         assert!(
-            text.contains("whole, handed to server") && !text.contains("no member"),
+            text.matches("whole").count() == 4 && !text.contains("not covered"),
             "{text}"
         );
         let rows = report(&cluster, &["--object", "corpus/small"]);
@@ -526,10 +522,10 @@ async fn a_kept_checkpoint_finds_a_rewritten_trail() {
     });
 }
 
-/// Whoever owns a server's disk cannot change its trail, remove a part of it, or cut it off unnoticed. Only an
-/// incremental verification does not read that file again.
-/// Method: change and remove the first file while the server runs, and put it back each time. Then stop the server, and
-/// remove the last file.
+/// Whoever owns a server's disk and the data disks cannot change its trail, remove a part of it, or cut it off unnoticed.
+/// An incremental verification does not read the first file again.
+/// Method: change and remove all replicas of the first file, and put them back each time. Then stop the server, and
+/// remove its last file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tampering_with_the_trail_is_found() {
     let mut cluster = Joined::start_on("joined-audit-tamper", AUDITED, 1, 1, 1).unwrap();
@@ -550,11 +546,11 @@ async fn tampering_with_the_trail_is_found() {
             cluster.metadata[0].1.start().unwrap();
             assert_eq!(verify(&cluster).0, Some(0));
         }
-        let first = files()[0].clone();
-        wait_until("the finished file is packed", SOON, || {
-            fs::read(&first).unwrap().starts_with(b"SRoomTrC")
-        });
-        let whole = fs::read(&first).unwrap();
+        wait_until("the finished files have left", SOON, || files().len() == 1);
+        let mut first = on_disks::parts(&cluster, 0..2);
+        first.retain(|(name, _)| name.file == "server-1/trail-00000001");
+        let whole = fs::read(&first[0].1).unwrap();
+        let write = |bytes: &[u8]| first.iter().for_each(|it| fs::write(&it.1, bytes).unwrap());
         let kept = cluster.folder("kept.json");
         let verified = cluster.command(&["audit", "verify", "--json"]).unwrap();
         fs::write(&kept, verified.stdout).unwrap();
@@ -569,15 +565,6 @@ async fn tampering_with_the_trail_is_found() {
         let text = said(&["report", "--user", "nobody", "--full"]);
         assert!(text.contains("checked: all "), "{text}");
 
-        let mut changed = whole.clone();
-        changed[4096 + 100] ^= 1;
-        fs::write(&first, &changed).unwrap();
-        let (code, text) = verify(&cluster);
-        assert_eq!(code, Some(1), "{text}");
-        assert!(
-            text.contains("NOT WHOLE") && text.contains("server 1, record "),
-            "{text}"
-        );
         let text = said(&[
             "verify",
             "--incremental",
@@ -588,11 +575,16 @@ async fn tampering_with_the_trail_is_found() {
             text.contains("were verified earlier") && !text.contains("; 0 were"),
             "{text}"
         );
-        fs::remove_file(&first).unwrap();
+        let mut changed = whole.clone();
+        changed[4096 + 100] ^= 1;
+        write(&changed);
         let (code, text) = verify(&cluster);
         assert_eq!(code, Some(1), "{text}");
-        assert!(text.contains("record 1: records are missing"), "{text}");
-        fs::write(&first, &whole).unwrap();
+        assert!(
+            text.contains("NOT WHOLE") && text.contains("record 1: records are missing"),
+            "{text}"
+        );
+        write(&whole);
         assert_eq!(verify(&cluster).0, Some(0));
 
         cluster.metadata[0].1.stop().unwrap();

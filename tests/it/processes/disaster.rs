@@ -28,8 +28,7 @@ const GATEWAY: &str = "127.1.0.5:9000";
 pub(super) const OFF_SITE: &str = "127.1.0.9:9000";
 const COPIES: &str = "s3://far-away/site-1";
 /// What the operator sets on the first metadata server, and on no other.
-const SETTINGS: [&str; 5] = [
-    "audit = true",
+const SETTINGS: [&str; 4] = [
     "audit_s3 = \"s3://far-away/trails\"",
     "log_file_mib = 1",
     "backup_keep = 2",
@@ -278,15 +277,8 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
     // The other site is away while the backup is made that has everything.
     off_site.kill().unwrap();
     off_site.wait().unwrap();
-    let refused = hall.refused(&["audit", "verify"]);
-    let mut failures = refused
-        .split("reading the audit trail of")
-        .skip(1)
-        .peekable();
-    assert!(
-        failures.peek().is_some() && failures.all(|why| why.contains("audit_s3")),
-        "{refused}"
-    );
+    // The data disks have the trails, too.
+    hall.run(&["audit", "verify"]);
     put(&late).await;
     hall.run(&["metadata", "backup", "friday"]);
     wait_until("the status says that copies fail", SOON, || {

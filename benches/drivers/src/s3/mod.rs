@@ -232,7 +232,7 @@ fn start(
     if options.wants(ONE_PROCESS) {
         let cache_mib = cache_mib.to_string();
         let mut further = vec!["--read-cache-mib", &cache_mib];
-        further.extend(secure.then_some("--audit"));
+        further.extend((!secure).then_some("--audit=false"));
         let mut server = Server::dev(&programs.strongroom, "bench-one-process", &further)?;
         server.name = ONE_PROCESS.into();
         servers.push(server);

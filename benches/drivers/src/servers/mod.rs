@@ -57,7 +57,7 @@ pub(crate) enum Audit {
 impl Server {
     /// `strongroom dev` with six disks in one folder, the profile 4+2, and a read cache.
     pub(crate) fn strongroom(program: &Path, cache_mib: u64) -> Result<Self> {
-        let further = ["--read-cache-mib", &cache_mib.to_string()];
+        let further = ["--read-cache-mib", &cache_mib.to_string(), "--audit=false"];
         Self::dev(program, "bench", &further)
     }
 
@@ -75,7 +75,7 @@ impl Server {
     ) -> Result<Self> {
         let metadata_keys: &[&str] = match audit {
             Audit::On => &["audit = true"],
-            Audit::Off => &[],
+            Audit::Off => &["audit = false"],
         };
         Self::deployed_with(name, program, cache_mib, metadata_keys)
     }

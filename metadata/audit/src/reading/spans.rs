@@ -79,7 +79,7 @@ impl TrailReading {
     ) {
         let HandoverPart::Pieces(pieces) = part else {
             if let Some(former) = self.former(*server) {
-                former.note_departure(time, part, heir, is_trimmed);
+                former.note_departure(time, part, is_trimmed);
             }
             return;
         };

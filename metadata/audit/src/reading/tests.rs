@@ -304,3 +304,49 @@ fn moved_files_of_former_members_are_read() {
         assert_eq!((&found[..], &named[..]), (reads, gaps));
     }
 }
+
+/// A server that has handed over only its end is whole if its stored files are. It is not if their beginning or all of
+/// them are lost, even if the trail of the leader that knows its end was trimmed.
+#[test]
+fn a_stored_trail_is_whole_only_with_all_its_files() {
+    let (own, former) = (NodeId::new(1), NodeId::new(2));
+    let frame = |before, record: AuditRecord| {
+        let (plain, after) = TrailFrame::encode(before, [codec::encode(&record)].iter());
+        (TrailPiece::Frame(plain), after)
+    };
+    let (first, middle) = frame(TrailHead::default(), AuditRecord::default());
+    let (second, end) = frame(middle, AuditRecord::default());
+    let (server, part) = (former, HandoverPart::End(end));
+    let handover = AuditRecord {
+        handover: Some(Handover { server, part }),
+        ..AuditRecord::default()
+    };
+    let (departure, head) = frame(middle, handover);
+    let anchor = |node, head, begins| TrailAnchor {
+        node,
+        head,
+        noted: WallTime(0),
+        lost: None,
+        begins,
+        is_stored: true,
+    };
+    let anchors = [
+        anchor(own, head, middle),
+        anchor(former, end, TrailHead::default()),
+    ];
+    for (files, is_whole) in [
+        (&[&first, &second][..], true),
+        (&[&second], false),
+        (&[], false),
+    ] {
+        let mut reading = TrailReading::new(&[own], &[], &anchors, &BTreeMap::new());
+        reading.read(own, &departure, &mut |_, _| ()).unwrap();
+        assert_eq!(reading.stored_trails(), [former]);
+        for file in files {
+            reading.read(former, file, &mut |_, _| ()).unwrap();
+        }
+        reading.finish();
+        let check = reading.into_checks().pop().unwrap();
+        assert_eq!(check.is_complete && check.broken.is_none(), is_whole);
+    }
+}

@@ -122,8 +122,15 @@ pub(super) fn intact<T>(read: Result<T, FrameError>) -> io::Result<Result<T, Str
     }
 }
 
-/// The frames in a frame of a packed file.
-fn split(mut rest: &[u8]) -> Vec<Vec<u8>> {
+/// Adds a frame of the trail to a piece, or to a frame of a packed file.
+pub(super) fn push_frame(pack: &mut Vec<u8>, plain: &[u8]) {
+    let length = u32::try_from(plain.len()).expect("frames are far below 4 GiB");
+    pack.extend_from_slice(&length.to_be_bytes());
+    pack.extend_from_slice(plain);
+}
+
+/// The frames that [`push_frame`] has added.
+pub(super) fn split(mut rest: &[u8]) -> Vec<Vec<u8>> {
     let mut frames = Vec::new();
     while let Some((length, tail)) = rest.split_first_chunk::<4>() {
         let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);

@@ -8,6 +8,7 @@
 
 use super::AuditTrail;
 use super::chain::TrailFrame;
+use super::files::file_numbers;
 use messages::trail::{TrailPiece, TrailPosition};
 use std::collections::VecDeque;
 use std::io;
@@ -50,11 +51,37 @@ impl AuditTrail {
         }
     }
 
-    /// A place in the files that is not behind this record.
+    /// A place in the files that is not behind this record. Most readers are near the end, and each file on the data disks
+    /// costs a listing. So it goes back in growing steps, and then halves the last step.
     async fn position_of(&self, records: u64) -> io::Result<TrailPosition> {
-        let first = self.first_kept(records).await?;
-        let file = first.map_or(0, |(file, _)| file);
+        let local = file_numbers(self.disk.as_ref()).await?;
+        let (mut later, mut step) = (local.last().map_or(0, |last| last + 1), 1);
+        let mut file = later.saturating_sub(step);
+        while file > 0 && self.begins_after(file, records).await? {
+            step = step.saturating_mul(2);
+            (later, file) = (file, file.saturating_sub(step));
+        }
+        while file + 1 < later {
+            let middle = file.midpoint(later);
+            match self.begins_after(middle, records).await? {
+                true => later = middle,
+                false => file = middle,
+            }
+        }
         Ok(TrailPosition { file, records })
+    }
+
+    /// Whether a reader of this record must begin before this file. That is safe to say of one that cannot be read, but
+    /// not of one that is gone: what lies before it has expired, or belongs to a folder that was lost.
+    async fn begins_after(&self, number: u32, records: u64) -> io::Result<bool> {
+        let listing = self.list(number, 1).await?;
+        let Some(listed) = listing.files.get(&number) else {
+            return Ok(listing.files.range(number..).next().is_none());
+        };
+        let Ok(Some(file)) = self.source().open(number, listed).await else {
+            return Ok(true);
+        };
+        Ok((file.begins().await?).is_none_or(|before| before.records > records))
     }
 }
 

@@ -9,13 +9,16 @@
 //! without gaps, and a frame contains the BLAKE3 of the one before it. So whoever knows a later hash finds any change to
 //! an earlier record ([`chain`]). A file is never continued after the server has stopped: the next run begins another
 //! one. Finished files are packed (`packer.rs`), and get an index (`compact/`) by which readers skip frames (`pages.rs`).
-//! Then they may move to a store (`mover.rs`).
+//! Then they leave for the data disks (`copier.rs`), which get the latest frames in pieces meanwhile (`tail.rs`). They may
+//! also go to a locked store (`mover.rs`).
 //!
 //! This crate never changes a record. Only the index depends on what a record says. Of `metadata-raft` it uses the
 //! format of sealed frames. The service decides what is recorded (`audit/` there).
 
 pub mod chain;
 mod compact;
+mod copier;
+mod expiry;
 mod files;
 mod follower;
 mod mover;
@@ -23,24 +26,27 @@ mod packer;
 mod pages;
 mod search;
 mod store;
+mod tail;
 mod writer;
 
+pub use copier::TrailCopier;
 pub use follower::TrailFollower;
 pub use mover::{Retention, TrailMover};
-pub use store::{StoreFuture, StoredTrail, TrailStore};
+pub use store::{Replicas, StoreFuture, StoredFiles, StoredTrail, TrailDisks, TrailStore};
 pub use writer::Allowance;
 
-use chain::TrailFrame;
 use disk::DiskIo;
 use disk::WriteTimer;
-use files::{TrailFile, TrailSealing, file_name, file_numbers};
-use messages::trail::{TrailHead, TrailPiece, TrailPosition};
+use files::{TrailSealing, file_name, file_numbers};
+use messages::trail::TrailHead;
 use metadata_raft::frame_file::{FrameFileKind, FrameSealer};
 use packer::{Packer, PackingOrder};
 use parking_lot::Mutex;
 use seal::{Provider, StorageKey};
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::ops::RangeBounds;
+use std::sync::Arc;
+use store::{Listing, Places};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use types::background::essential;
@@ -69,13 +75,20 @@ struct Append {
     done: Option<oneshot::Sender<Result<(), TrailError>>>,
 }
 
-/// What the writer shows of its state.
+/// What the writer, the copier and the mover show of their state.
 #[derive(Debug, Default)]
 struct TrailState {
     head: TrailHead,
     /// The file that is being written.
     open_file: Option<u32>,
     fails: bool,
+    /// The number of the first file in an empty folder, if it is not 1.
+    first_number: u32,
+    /// The files before this one have expired, as far as this run knows.
+    first_kept: u32,
+    moves_to_disks: bool,
+    /// The last file that the store has got.
+    in_store: u32,
 }
 
 /// The trail of this server.
@@ -83,7 +96,7 @@ pub struct AuditTrail {
     disk: Arc<dyn DiskIo>,
     sealing: TrailSealing,
     /// Where compact files move to.
-    stored: OnceLock<StoredTrail>,
+    stored: Mutex<Option<StoredTrail>>,
     state: Arc<Mutex<TrailState>>,
     queue: mpsc::Sender<Append>,
     /// Frames as they become durable.
@@ -132,7 +145,7 @@ impl AuditTrail {
         Ok(Self {
             disk,
             sealing,
-            stored: OnceLock::new(),
+            stored: Mutex::default(),
             state,
             queue,
             live,
@@ -219,103 +232,28 @@ impl AuditTrail {
         &self.sealing.key
     }
 
-    /// Names the store to which a [`TrailMover`] moves the files of this server, and from which they are read.
-    pub fn use_store(&self, store: Arc<dyn TrailStore>, server: NodeId) {
-        let sealing = self.sealing.of(FrameFileKind::CompactTrail);
-        self.stored.get_or_init(|| StoredTrail {
-            store,
-            server,
-            sealing,
-        });
+    /// Numbers the files from this one on, if the folder has none. The disks may have those of a folder that was lost.
+    pub fn number_files_from(&self, number: u32) {
+        self.state.lock().first_number = number;
     }
 
-    /// The files that another server has moved to that store. `None`: there is no store.
+    /// Names the store to which a [`TrailMover`] moves the files of this server, and from which they are read.
+    pub fn use_store(&self, store: Arc<dyn TrailStore>, server: NodeId) {
+        self.use_place(server, |places| places.store = Some(store));
+    }
+
+    /// The same for the data disks and a [`TrailCopier`].
+    pub fn use_disks(&self, disks: Arc<dyn TrailDisks>, server: NodeId) {
+        self.use_place(server, |places| places.disks = Some(disks));
+    }
+
+    /// The files that another server has in those places. `None`: there is no place.
     pub fn stored_trail_of(&self, server: NodeId, key: StorageKey) -> Option<StoredTrail> {
         Some(StoredTrail {
-            store: Arc::clone(&self.stored.get()?.store),
+            places: self.stored()?.places,
             server,
             sealing: FrameSealer::new(Arc::clone(&self.sealing.provider), key),
         })
-    }
-
-    /// The first file to keep if the records up to an earlier end have expired, and the end of the trail before that
-    /// file. `None`: no file can be removed.
-    ///
-    /// A trail that was begun again in an empty folder reaches the same count with younger records. So files may only go
-    /// if this trail had that end, with its hash.
-    ///
-    /// # Errors
-    /// When the disk or the store of moved files fails.
-    pub async fn first_unexpired(
-        &self,
-        expired: TrailHead,
-    ) -> io::Result<Option<(u32, TrailHead)>> {
-        let Some((file, begins)) = self.first_kept(expired.records).await? else {
-            return Ok(None);
-        };
-        let removes_nothing = file_numbers(self.disk.as_ref()).await?.first() == Some(&file);
-        let is_safe = removes_nothing || self.had_end(expired, file).await?;
-        Ok(is_safe.then_some((file, begins)))
-    }
-
-    /// Whether the trail had this end, in this file or a later one.
-    async fn had_end(&self, end: TrailHead, file: u32) -> io::Result<bool> {
-        if self.head() == end {
-            return Ok(true);
-        }
-        let records = end.records;
-        let mut from = Some(TrailPosition { file, records });
-        while from.is_some() {
-            let page = self.read(from).await?;
-            for piece in &page.pieces {
-                if let TrailPiece::Frame(plain) = piece
-                    && let Some(frame) = TrailFrame::parse(plain)
-                    && (frame.before == end || frame.before.records > records)
-                {
-                    return Ok(frame.before == end);
-                }
-            }
-            from = page.next;
-        }
-        Ok(false)
-    }
-
-    /// The last file that begins at or before this number of records, and the end of the trail before it. `None`: that
-    /// is the beginning of the trail.
-    async fn first_kept(&self, records: u64) -> io::Result<Option<(u32, TrailHead)>> {
-        let mut first = None;
-        for number in file_numbers(self.disk.as_ref()).await? {
-            let file = TrailFile::open(self.disk.as_ref(), number, &self.sealing).await;
-            // A damaged file stays as evidence, and so do all after it.
-            let Ok(file) = file else { break };
-            let Some(before) = file.begins().await? else {
-                break;
-            };
-            if before.records > records {
-                break;
-            }
-            first = Some((number, before));
-            // Something may be packing this file, or writing to it.
-            if !file.is_packed() {
-                break;
-            }
-        }
-        let first = first.filter(|(_, before)| before.records > 0);
-        Ok(first)
-    }
-
-    /// Removes all files before this one.
-    ///
-    /// # Errors
-    /// When the disk fails.
-    pub async fn remove_before(&self, number: u32) -> io::Result<()> {
-        let _names = self.names.lock().await;
-        for old in file_numbers(self.disk.as_ref()).await? {
-            if old < number {
-                self.disk.remove(&file_name(old)).await?;
-            }
-        }
-        self.disk.sync_folder().await
     }
 
     /// Writes what is in the queue, and ends.
@@ -327,6 +265,64 @@ impl AuditTrail {
             }
         }
     }
+
+    fn use_place(&self, server: NodeId, add: impl FnOnce(&mut Places)) {
+        let mut stored = self.stored.lock();
+        let stored = stored.get_or_insert_with(|| StoredTrail {
+            places: Places::default(),
+            server,
+            sealing: self.sealing.of(FrameFileKind::CompactTrail),
+        });
+        add(&mut stored.places);
+    }
+
+    fn stored(&self) -> Option<StoredTrail> {
+        self.stored.lock().clone()
+    }
+
+    /// Whether a file stays on the volume for the store's sake. Only the latest one does: the store gets others from the disks.
+    fn is_awaited_by_store(&self, number: u32) -> bool {
+        let has_store = self.stored().is_some_and(|it| it.places.store.is_some());
+        let state = self.state.lock();
+        has_store && state.in_store < number && state.open_file == number.checked_add(1)
+    }
+
+    /// The files from `first` on, wherever they are. Other places are asked only for what the volume lacks, and for at
+    /// most so many files.
+    async fn list(&self, first: u32, most: usize) -> io::Result<Listing> {
+        let (local, mut listing) = (file_numbers(self.disk.as_ref()).await?, Listing::default());
+        for number in local.iter().filter(|number| **number >= first) {
+            listing.files.entry(*number).or_default().is_local = true;
+        }
+        if let Some(stored) = self.stored().filter(|_| first.max(1) < last_run(&local)) {
+            stored.list_disks(&mut listing, first, most).await?;
+            // The store has what the disks have lost, and also expired files.
+            let (moves, first_kept) = {
+                let state = self.state.lock();
+                (state.moves_to_disks, state.first_kept.max(first))
+            };
+            if moves && listing.has_hole(first_kept) {
+                stored.list_store(&mut listing, first_kept, most).await?;
+            }
+        }
+        Ok(listing)
+    }
+
+    async fn remove_local(&self, numbers: impl RangeBounds<u32>) -> io::Result<()> {
+        let _names = self.names.lock().await;
+        for number in file_numbers(self.disk.as_ref()).await? {
+            if numbers.contains(&number) {
+                self.disk.remove(&file_name(number)).await?;
+            }
+        }
+        self.disk.sync_folder().await
+    }
+}
+
+/// The first of the consecutive numbers at the end.
+fn last_run(numbers: &[u32]) -> u32 {
+    let last = numbers.chunk_by(|one, next| one + 1 == *next).next_back();
+    last.map_or(u32::MAX, |run| run[0])
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@
 //! A damaged file stays as it is, as evidence.
 
 use super::compact::CompactBuilder;
-use super::files::{TrailFile, TrailSealing, file_name, file_numbers};
+use super::files::{TrailFile, TrailSealing, file_name, file_numbers, push_frame};
 use disk::{BLOCK, DiskIo};
 use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind};
 use std::sync::Arc;
@@ -175,9 +175,7 @@ async fn pack(finished: &FrameFile, packed: &FrameFile) -> Result<(), FrameError
             pack.clear();
         }
         let Some(frame) = next else { break };
-        let length = u32::try_from(frame.plain.len()).expect("frames are far below 4 GiB");
-        pack.extend_from_slice(&length.to_be_bytes());
-        pack.extend_from_slice(&frame.plain);
+        push_frame(&mut pack, &frame.plain);
     }
     if frames.has_later_frame().await? {
         let number = frames.count();

@@ -5,18 +5,18 @@
 
 use super::chain::records_before;
 use super::compact::{CompactFile, SegmentSummary};
-use super::files::{TrailFile, file_name, file_numbers, intact};
+use super::files::{TrailFile, file_name, intact, split};
 use super::search::Search;
+use super::store::{ListedFile, Listing};
 use super::{AuditTrail, StoredTrail};
 use futures::future::join_all;
 use messages::trail::{TrailPage, TrailPiece, TrailPosition, TrailQuery, TrailSpan, WantedRecords};
 use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind};
-use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::{ByteCount, NodeId};
+use types::NodeId;
 
 /// After this many bytes, a page ends.
 const PAGE_BYTES: usize = 16 << 20;
@@ -26,19 +26,23 @@ const LANDMARK_BYTES: usize = 256;
 const SEARCH_TIME: Duration = Duration::from_secs(1);
 /// Files whose indexes are read at once.
 const SEARCHED_FILES: usize = 16;
-/// Most files of a store that one page lists. They fit into one answer of S3.
-const LISTED_FILES: usize = if cfg!(test) { 1 } else { 900 };
+/// Most stored files that one page lists. They fit into one answer of S3.
+pub(super) const LISTED_FILES: usize = if cfg!(test) { 1 } else { 900 };
+
+/// A file that was listed may move or expire before it is read. The page is then read again, so many times in all.
+const ATTEMPTS: usize = 3;
 
 /// Where the files of a trail are.
-enum TrailFiles<'a> {
-    /// On this server's disk. The segments of compact files may have moved.
-    Own(&'a AuditTrail),
-    /// Only in the store, with these lengths.
-    Stored(&'a StoredTrail, BTreeMap<u32, ByteCount>),
+pub(super) struct TrailSource<'a> {
+    /// The trail of this server, if it is that one.
+    own: Option<&'a AuditTrail>,
+    stored: Option<StoredTrail>,
 }
 
 /// A file, as far as it is read before its frames.
 enum OpenedFile {
+    /// There are only pieces of it.
+    Absent,
     Damaged(String),
     /// It is read frame by frame. If it is compact, its summary is damaged.
     Plain(TrailFile),
@@ -48,7 +52,7 @@ enum OpenedFile {
 
 /// A page while it is read.
 struct PageReader<'a> {
-    files: TrailFiles<'a>,
+    source: &'a TrailSource<'a>,
     page: TrailPage,
     from: TrailPosition,
     bytes: usize,
@@ -91,112 +95,150 @@ impl AuditTrail {
         if let Some(search) = &mut search {
             search.query.ends.push((search.own, head.records));
         }
-        let numbers = file_numbers(self.disk.as_ref()).await?;
-        let reader = PageReader::new(TrailFiles::Own(self), from, search);
-        let page = reader.read(numbers, open_file).await?;
+        let page = self.source().read(from, search, open_file).await?;
         Ok(TrailPage { head, ..page })
+    }
+
+    pub(super) fn source(&self) -> TrailSource<'_> {
+        TrailSource {
+            own: Some(self),
+            stored: self.stored(),
+        }
     }
 }
 
 impl StoredTrail {
-    /// As [`AuditTrail::search`], among the files in the store. The page has no head.
+    /// As [`AuditTrail::search`], among the stored files. The page has no head.
     ///
     /// # Errors
-    /// When the store fails.
+    /// When a place fails.
     pub async fn search(
         &self,
         from: Option<TrailPosition>,
         query: TrailQuery,
     ) -> io::Result<TrailPage> {
-        let mut files = self
-            .files(from.unwrap_or_default().file, LISTED_FILES + 1)
-            .await?;
-        let later = files
-            .get(LISTED_FILES)
-            .map(|&(file, _)| TrailPosition { file, records: 0 });
-        files.truncate(LISTED_FILES);
-        let files = BTreeMap::from_iter(files);
-        let numbers = files.keys().copied().collect();
-        let search = Search {
-            own: self.server,
-            query,
+        let (own, stored) = (self.server, Some(self.clone()));
+        let source = TrailSource { own: None, stored };
+        source.read(from, Some(Search { own, query }), None).await
+    }
+}
+
+impl TrailSource<'_> {
+    /// Opens a file, here if it is here. `None`: there are only pieces of it.
+    pub(super) async fn open(
+        &self,
+        number: u32,
+        listed: &ListedFile,
+    ) -> Result<Option<TrailFile>, FrameError> {
+        if let Some(trail) = self.own.filter(|_| listed.is_local) {
+            let opened = TrailFile::open(trail.disk.as_ref(), number, &trail.sealing).await;
+            return opened.map(Some);
+        }
+        let Some((stored, file)) = self.stored.as_ref().zip(listed.stored.as_ref()) else {
+            return Ok(None);
         };
-        let reader = PageReader::new(TrailFiles::Stored(self, files), from, Some(search));
-        let page = reader.read(numbers, None).await?;
-        Ok(TrailPage {
-            next: page.next.or(later),
-            ..page
-        })
+        Ok(Some(TrailFile {
+            file: Arc::new(stored.open(number, file).await?),
+            kind: FrameFileKind::CompactTrail,
+        }))
+    }
+
+    async fn read(
+        &self,
+        from: Option<TrailPosition>,
+        search: Option<Search>,
+        open_file: Option<u32>,
+    ) -> io::Result<TrailPage> {
+        let (from, mut attempts) = (from.unwrap_or_default(), 1..ATTEMPTS);
+        loop {
+            let listing = self.list(from.file).await?;
+            let reader = PageReader::new(self, from, search.clone());
+            match reader.read(listing, open_file).await {
+                Err(error) if error.kind() == ErrorKind::NotFound && attempts.next().is_some() => {}
+                read => return read,
+            }
+        }
+    }
+
+    async fn list(&self, first: u32) -> io::Result<Listing> {
+        let mut listing = Listing::default();
+        match (self.own, &self.stored) {
+            (Some(trail), _) => return trail.list(first, LISTED_FILES).await,
+            (None, Some(stored)) => {
+                stored.list_disks(&mut listing, first, LISTED_FILES).await?;
+                let is_enough = !listing.files.is_empty() && !listing.has_hole(first);
+                let listed = stored.list_store(&mut listing, first, LISTED_FILES).await;
+                if !is_enough {
+                    listed?;
+                }
+            }
+            (None, None) => {}
+        }
+        Ok(listing)
     }
 }
 
 impl<'a> PageReader<'a> {
-    fn new(files: TrailFiles<'a>, from: Option<TrailPosition>, search: Option<Search>) -> Self {
+    fn new(source: &'a TrailSource<'a>, from: TrailPosition, search: Option<Search>) -> Self {
         Self {
-            files,
+            source,
             page: TrailPage {
                 on: true,
                 ..TrailPage::default()
             },
-            from: from.unwrap_or_default(),
+            from,
             bytes: 0,
             search,
             has_plain_frames: false,
         }
     }
 
-    async fn read(
-        mut self,
-        mut numbers: Vec<u32>,
-        open_file: Option<u32>,
-    ) -> io::Result<TrailPage> {
-        let began = Instant::now();
-        numbers.retain(|number| *number >= self.from.file);
+    async fn read(mut self, listing: Listing, open_file: Option<u32>) -> io::Result<TrailPage> {
+        let (began, files) = (Instant::now(), Vec::from_iter(listing.files));
         let at_once = self.search.as_ref().map_or(1, |_| SEARCHED_FILES);
-        for (turn, numbers) in numbers.chunks(at_once).enumerate() {
+        for (turn, files) in files.chunks(at_once).enumerate() {
             if turn > 0 && self.search.is_some() && began.elapsed() > SEARCH_TIME {
-                self.end_before(numbers[0], 0);
-                break;
+                self.end_before(files[0].0, 0);
+                return Ok(self.page);
             }
             let mut opening = Vec::new();
-            for number in numbers {
-                opening.push(self.open(*number));
+            for (number, listed) in files {
+                opening.push(self.open(*number, listed));
             }
             let opened = join_all(opening).await;
-            for (&number, file) in numbers.iter().zip(opened) {
+            for (&(number, ref listed), file) in files.iter().zip(opened) {
+                let mut end = 0;
                 match file? {
+                    OpenedFile::Absent => {}
                     OpenedFile::Damaged(what) => self.page.add_damage(&file_name(number), &what),
                     OpenedFile::Plain(file) => {
                         let is_open = open_file.is_some_and(|open| number >= open);
                         self.read_plain(number, &file, is_open).await?;
+                        end = u64::MAX;
                     }
                     OpenedFile::Compact(file, found) => {
-                        self.read_compact(number, &file, found).await?
+                        self.read_compact(number, &file, found).await?;
+                        end = file.segments().last().map_or(0, |it| it.span.after.records);
                     }
+                }
+                if self.page.next.is_none() && !listed.is_local {
+                    self.read_pieces(number, listed, end).await?;
                 }
                 if self.page.next.is_some() {
                     return Ok(self.page);
                 }
             }
         }
+        if let Some(later) = listing.later {
+            self.end_before(later, 0);
+        }
         Ok(self.page)
     }
 
-    async fn open(&self, number: u32) -> io::Result<OpenedFile> {
-        let opened = match &self.files {
-            TrailFiles::Own(trail) => {
-                TrailFile::open(trail.disk.as_ref(), number, &trail.sealing).await
-            }
-            TrailFiles::Stored(stored, lengths) => {
-                let (file, kind) = (
-                    stored.open(number, lengths[&number]).await,
-                    FrameFileKind::CompactTrail,
-                );
-                file.map(Arc::new).map(|file| TrailFile { file, kind })
-            }
-        };
-        let file = match intact(opened)? {
-            Ok(file) => file,
+    async fn open(&self, number: u32, listed: &ListedFile) -> io::Result<OpenedFile> {
+        let file = match intact(self.source.open(number, listed).await)? {
+            Ok(Some(file)) => file,
+            Ok(None) => return Ok(OpenedFile::Absent),
             Err(what) => return Ok(OpenedFile::Damaged(what)),
         };
         let Some(compact) = file.compact().await? else {
@@ -211,6 +253,32 @@ impl<'a> PageReader<'a> {
         Ok(OpenedFile::Compact(compact, found))
     }
 
+    /// Adds the frames of a file's pieces that follow so many records.
+    async fn read_pieces(&mut self, number: u32, listed: &ListedFile, end: u64) -> io::Result<()> {
+        let mut read = match number == self.from.file {
+            true => end.max(self.from.records),
+            false => end,
+        };
+        for (at, (name, piece)) in listed.pieces.iter().enumerate() {
+            let next = listed.pieces.get(at + 1);
+            if name.end <= read || next.is_some_and(|(next, _)| next.first == name.first) {
+                continue;
+            }
+            if self.bytes >= PAGE_BYTES {
+                self.end_before(number, read);
+                break;
+            }
+            for plain in split(&piece.content().await?) {
+                if records_before(&plain) >= Some(read) {
+                    self.has_plain_frames = true;
+                    self.add_frame(plain);
+                }
+            }
+            read = name.end;
+        }
+        Ok(())
+    }
+
     /// The frames of a segment, from the store if the disk lacks them. `copy` keeps the file in the store open.
     async fn frames(
         &self,
@@ -219,17 +287,19 @@ impl<'a> PageReader<'a> {
         copy: &mut Option<FrameFile>,
     ) -> io::Result<Result<Vec<Vec<u8>>, String>> {
         let here = intact(file.frames(segment).await)?;
-        let (Err(what), TrailFiles::Own(trail)) = (&here, &self.files) else {
+        let Err(what) = &here else {
             return Ok(here);
         };
-        let Some(stored) = trail.stored.get() else {
+        let stored = self.source.stored.as_ref();
+        let Some((stored, store)) = stored.and_then(|it| Some((it, it.places.store.clone()?)))
+        else {
             return Ok(Err(format!("{what}, or was moved and audit_s3 is not set")));
         };
         let read = async {
             if copy.is_none()
-                && let Some(length) = stored.length(number).await?
+                && let Some(file) = stored.find(store, number).await?
             {
-                *copy = Some(stored.open(number, length).await?);
+                *copy = Some(stored.open(number, &file).await?);
             }
             match copy {
                 Some(copy) => file.frames_from(copy, segment).await.map(Some),

@@ -1,13 +1,17 @@
-//! Records and trails for tests.
+//! Records, trails and places for tests.
 
 use super::chain::{ChainBreak, ChainCheck};
 use super::*;
+use bytes::Bytes;
 use disk::BLOCK;
 use disk::sim::SimDisk;
+use futures::FutureExt;
 use messages::metadata::WallTime;
 use messages::origin::RequestOrigin;
 use messages::trail::{AuditRecord, TrailPiece, TrailQuery, WantedRecords};
-use types::{BucketId, VersionId, codec};
+use std::collections::BTreeMap;
+use std::future::ready;
+use types::{BucketId, ByteOffset, VersionId, codec};
 
 pub(super) const OWN: NodeId = NodeId::new(1);
 /// Room for three frames of a block, after the header.
@@ -127,4 +131,100 @@ pub(super) async fn verify(
     known: &[TrailHead],
 ) -> (Vec<Vec<u8>>, Option<ChainBreak>) {
     search(trail, WantedRecords::After(0), known).await
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Fault {
+    #[default]
+    None,
+    Away,
+    FlipsABit,
+    IgnoresLocks,
+    /// Too few disks serve for all replicas.
+    TakesOnlyPieces,
+}
+
+#[derive(Default)]
+pub(super) struct MemoryStore {
+    pub(super) files: Mutex<BTreeMap<String, (Bytes, WallTime)>>,
+    pub(super) fault: Mutex<Fault>,
+}
+
+impl MemoryStore {
+    fn answer<T: Send + 'static>(&self, answer: T) -> StoreFuture<'_, T> {
+        let is_there = *self.fault.lock() != Fault::Away;
+        ready(
+            is_there
+                .then_some(answer)
+                .ok_or_else(|| io::Error::other("away")),
+        )
+        .boxed()
+    }
+}
+
+impl StoredFiles for MemoryStore {
+    fn list<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: &'a str,
+        most: usize,
+    ) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
+        let files = self.files.lock();
+        let files = files
+            .iter()
+            .filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after)
+            .take(most);
+        let files = files.map(|(name, (it, _))| (name.clone(), ByteCount::new(it.len() as u64)));
+        self.answer(files.collect())
+    }
+
+    fn read<'a>(
+        &'a self,
+        name: &'a str,
+        at: ByteOffset,
+        length: ByteCount,
+    ) -> StoreFuture<'a, Bytes> {
+        let at = usize::try_from(at.get()).unwrap();
+        self.answer(self.files.lock()[name].0.slice(at..at + length.as_usize()))
+    }
+}
+
+impl TrailStore for MemoryStore {
+    fn put<'a>(&'a self, name: &'a str, content: Bytes, until: WallTime) -> StoreFuture<'a, ()> {
+        let mut content = content.to_vec();
+        if *self.fault.lock() == Fault::FlipsABit && content.len() > 2 * BLOCK {
+            content[BLOCK + 50] ^= 1;
+        }
+        let replaced = self
+            .files
+            .lock()
+            .insert(name.to_owned(), (content.into(), until));
+        assert_eq!(replaced, None);
+        self.answer(())
+    }
+
+    fn locked_until<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<WallTime>> {
+        let locks = *self.fault.lock() != Fault::IgnoresLocks;
+        self.answer(locks.then_some(self.files.lock()[name].1))
+    }
+
+    fn lock<'a>(&'a self, name: &'a str, until: WallTime) -> StoreFuture<'a, ()> {
+        self.files.lock().get_mut(name).unwrap().1 = until;
+        self.answer(())
+    }
+}
+
+impl TrailDisks for MemoryStore {
+    fn put<'a>(&'a self, name: &'a str, content: Bytes, replicas: Replicas) -> StoreFuture<'a, ()> {
+        if replicas == Replicas::All && *self.fault.lock() == Fault::TakesOnlyPieces {
+            return ready(Err(io::Error::other("too few disks"))).boxed();
+        }
+        self.files.lock().remove(name);
+        TrailStore::put(self, name, content, WallTime(0))
+    }
+
+    fn remove<'a>(&'a self, names: &'a [String]) -> StoreFuture<'a, ()> {
+        self.files.lock().retain(|name, _| !names.contains(name));
+        self.answer(())
+    }
 }

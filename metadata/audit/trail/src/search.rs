@@ -5,6 +5,7 @@ use messages::trail::{HandoverPart, Landmark, TrailPiece, TrailQuery, TrailSpan,
 use types::NodeId;
 
 /// A query to the trail of a server.
+#[derive(Clone)]
 pub(super) struct Search {
     pub(super) own: NodeId,
     pub(super) query: TrailQuery,

@@ -22,6 +22,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{broadcast, mpsc, watch};
+use tokio::time::{Instant, timeout_at};
 use types::{ByteCount, ByteOffset};
 
 /// Records in one frame, unless a single append has more.
@@ -31,6 +32,11 @@ const FRAME: usize = 1 << 20;
 const FILES_LEFT: u64 = 4;
 /// The reserve is this part of a file.
 const RESERVE_PART: u64 = 16;
+/// Zeros are written so far ahead of the frames. A write into blocks that are only allocated changes the file system's
+/// metadata, which its sync then has to write too.
+const ZEROED_AHEAD: u64 = 256 << 10;
+/// A frame waits for further callers only if the last sync took this long, and for no longer than this. Timers are no finer.
+const GATHER_TIME: Duration = Duration::from_millis(1);
 /// Between two looks at a full disk.
 const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -40,6 +46,8 @@ struct OpenTrailFile {
     file: FrameFile,
     at: u64,
     frame: u64,
+    /// Everything before this position was written, if only with zeros.
+    written: u64,
     size: u64,
 }
 
@@ -92,18 +100,15 @@ impl TrailWriter {
         mut incoming: mpsc::Receiver<Append>,
         timer: Arc<WriteTimer>,
     ) {
+        let mut expected = 0;
         while let Some(first) = self.next_append(&mut incoming, &timer).await {
-            let length = |append: &Append| append.records.iter().map(Vec::len).sum::<usize>();
-            let mut bytes = length(&first);
-            let mut appends = vec![first];
-            while bytes < FRAME
-                && let Ok(next) = incoming.try_recv()
-            {
-                bytes += length(&next);
-                appends.push(next);
-            }
-            let timed = timer.begin();
+            let mut appends = gather(first, &mut incoming, expected).await;
+            let (timed, began) = (timer.begin(), Instant::now());
             let written = self.write(&appends, Allowance::Free).await;
+            // Those who get their answer now are likely to ask again, beside those who have come meanwhile.
+            let callers = appends.iter().filter(|it| it.done.is_some()).count() + incoming.len();
+            let is_slow = began.elapsed() >= GATHER_TIME;
+            expected = if is_slow { callers } else { 0 };
             let is_full = written.as_ref().is_err_and(disk::is_full);
             timer.set_full(is_full);
             self.report(written.as_ref().err());
@@ -158,6 +163,9 @@ impl TrailWriter {
             Some(head) => head,
             None => self.recover().await?,
         };
+        if appends.iter().all(|append| append.records.is_empty()) {
+            return Ok(());
+        }
         let records = appends.iter().flat_map(|append| &append.records);
         let (plain, after) = TrailFrame::encode(head, records);
         let mut open = match self.file.take() {
@@ -182,7 +190,12 @@ impl TrailWriter {
         let length = buffer.len() as u64;
         // Nothing is known about the end until it is.
         self.head = None;
-        let frame = vec![(ByteOffset::new(open.at), buffer)];
+        let (mut frame, end) = (vec![(ByteOffset::new(open.at), buffer)], open.at + length);
+        if end >= open.written {
+            open.written = (end + ZEROED_AHEAD).min(open.size);
+            let zeros = ByteCount::new(open.written.saturating_sub(end)).as_usize();
+            frame.extend((zeros > 0).then(|| (ByteOffset::new(end), Buffer::zeroed(zeros))));
+        }
         Arc::clone(&open.file.file).write_and_sync(frame).await?;
         open.at += length;
         open.frame += 1;
@@ -217,10 +230,10 @@ impl TrailWriter {
             Allowance::Free => return Err(no_room()),
         };
         let last = match last {
-            Some(last) => last,
-            None => file_numbers(disk).await?.pop().unwrap_or(0),
+            Some(last) => Some(last),
+            None => file_numbers(disk).await?.pop(),
         };
-        let number = last + 1;
+        let number = last.map_or_else(|| self.shared.lock().first_number.max(1), |last| last + 1);
         let name = file_name(number);
         let kind = FrameFileKind::Trail;
         let sealing = self.sealing.of(kind);
@@ -243,6 +256,7 @@ impl TrailWriter {
             file,
             at: BLOCK as u64,
             frame: 0,
+            written: 0,
             size,
         })
     }
@@ -329,6 +343,30 @@ impl TrailWriter {
         }
         Ok(head)
     }
+}
+
+/// The appends of one frame: all that wait, and for a moment those of the `expected` callers that have not come yet.
+/// Otherwise a few clients fall into two groups, and each waits for the other's sync.
+async fn gather(
+    first: Append,
+    incoming: &mut mpsc::Receiver<Append>,
+    expected: usize,
+) -> Vec<Append> {
+    let length = |append: &Append| append.records.iter().map(Vec::len).sum::<usize>();
+    let (mut bytes, deadline) = (length(&first), Instant::now() + GATHER_TIME);
+    let mut appends = vec![first];
+    while bytes < FRAME {
+        let next = match incoming.try_recv() {
+            Err(_) if appends.len() < expected => {
+                timeout_at(deadline, incoming.recv()).await.ok().flatten()
+            }
+            next => next.ok(),
+        };
+        let Some(next) = next else { break };
+        bytes += length(&next);
+        appends.push(next);
+    }
+    appends
 }
 
 fn answer(appends: Vec<Append>, written: io::Result<()>) {

@@ -311,6 +311,11 @@ impl FrameReader<'_> {
         self.number
     }
 
+    /// Goes on where another reader of this file has stopped, by its [position](Self::position) and [count](Self::count).
+    pub fn resume(&mut self, position: u64, count: u64) {
+        (self.at, self.number) = (position, count);
+    }
+
     /// Where the next frame begins or would begin.
     pub fn position(&self) -> u64 {
         self.at

@@ -101,13 +101,14 @@ impl CallerEnrolment {
 
 impl Registrar {
     /// Registers the first server of a cluster, which nobody could give a token. Also raises the cluster to this
-    /// build's feature level. The leader's clock would do so within a second, but earlier calls may need it.
+    /// build's feature level, and turns its audit on. The leader would do both within seconds, but earlier calls need them.
     ///
     /// # Errors
     /// When the service does not answer.
     pub async fn note_first(&self, key: &[u8], address: String) -> Result<NodeId, MetadataError> {
         let core = &self.member.server.core;
         core.raise_level_to(core.config.first_level).await?;
+        self.turn_on_audit().await?;
         let role = ServerRole::Metadata;
         let lifetime_ms = 1000 * TOKEN_LIFETIME_SECONDS.start();
         let made = self.member.propose(ClusterCommand::AddToken {

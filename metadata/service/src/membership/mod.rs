@@ -8,11 +8,13 @@
 //! ```
 
 mod applied_rows;
+mod audit_default;
 mod enrolment;
 mod member_removal;
 mod readers;
 mod readmission;
 mod server_names;
+mod settings_report;
 mod tokens;
 
 pub(crate) use enrolment::CallerEnrolment;
@@ -24,8 +26,10 @@ use crate::local_member::lag_metrics::LagMetrics;
 use crate::recovery::Recovery;
 use crate::recovery::config::RegistrarConfig;
 use crate::recovery::disk_copy::keeper::{self, KeeperHost};
+use crate::recovery::disk_copy::trails::DiskTrails;
 use crate::ring_keys::{RingKeys, Rotation};
 use crate::server::MetadataServer;
+use audit_default::AuditDefault;
 use ca::{Identity, TrustList};
 use jobs::Schedule;
 use messages::admin::{ServerInfo, ServerRole};
@@ -36,9 +40,9 @@ use metadata_state::tables::{NODES, NodeRow};
 use readmission::ReadmissionGate;
 use rpc::AddressResolver;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use types::NodeId;
+use types::{DiskId, NodeId};
 
 /// How often removed servers and withdrawn certificates are looked up.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,6 +54,8 @@ pub struct Registrar {
     pub(crate) ring_keys: Arc<RingKeys>,
     backups: Arc<Backups>,
     pub(crate) gate: Arc<ReadmissionGate>,
+    /// Empty if this server cannot call the disks.
+    trails: OnceLock<Arc<DiskTrails>>,
 }
 
 impl Registrar {
@@ -77,6 +83,7 @@ impl Registrar {
             member,
             backups,
             gate,
+            trails: OnceLock::new(),
         });
         if registrar.member.config.is_some() {
             let census = MemberCensus(Arc::downgrade(&registrar.backups));
@@ -113,7 +120,36 @@ impl Registrar {
         jobs.start("lag of replication", seldom, &self.member, LagMetrics);
         let copy = keeper::follow(Arc::<Self>::downgrade(self));
         jobs.run_beside("copy on the data disks", Box::pin(copy));
+        self.keep_trails_on_disks();
         self.server().health.start_events();
+    }
+
+    fn keep_trails_on_disks(self: &Arc<Self>) {
+        let (server, host) = (self.server(), Arc::<Self>::downgrade(self));
+        let config = self
+            .member
+            .config
+            .as_ref()
+            .filter(|_| server.audit.has_trail());
+        let start = |config| DiskTrails::start(&server.core, self.node(), config, host);
+        let Some(trails) = config.and_then(start) else {
+            return;
+        };
+        let trails = self.trails.get_or_init(|| trails);
+        server.audit.keep_on_disks(Arc::clone(trails) as _);
+        let schedule = Schedule::every(5 * POLL_INTERVAL).first_after(POLL_INTERVAL);
+        (server.core).lead("default of the audit", schedule, self, || AuditDefault);
+    }
+
+    /// Moves the audit trails off the disks that are about to be removed.
+    pub(crate) async fn evacuate_trails(
+        &self,
+        is_removed: impl Fn(DiskId, NodeId) -> bool,
+    ) -> Result<(), MetadataError> {
+        match self.trails.get() {
+            Some(trails) => trails.evacuate(is_removed).await,
+            None => Ok(()),
+        }
     }
 
     /// The service behind it.

@@ -113,6 +113,7 @@ impl Registrar {
     }
 
     async fn remove_disk(&self, disk: DiskId) -> Result<(), MetadataError> {
+        self.evacuate_trails(|other, _| other == disk).await?;
         self.server().fleet.remove_disk(disk).await
     }
 
@@ -179,6 +180,7 @@ impl Registrar {
                 format!("{node} is a metadata server; remove it there first: metadata remove");
             return Err(MetadataError::MembersUnchanged(text));
         }
+        self.evacuate_trails(|_, other| other == node).await?;
         self.server().fleet.remove_server(node).await?;
         self.certificates.learn();
         tracing::warn!(%node, "the server is no more of the cluster");

@@ -154,6 +154,8 @@ impl SiteSecret {
     pub const ANSWERS: &str = "answers/";
     /// Exact requests from other sites, by bucket.
     pub const INCOMING: &str = "incoming/";
+    /// The keys of audit trails on the data disks, by version of the ring key.
+    pub const TRAIL_KEYS: &str = "trail key/";
 
     /// The beginning of the names of one kind that belong to a bucket or a destruction.
     pub fn group(kind: &str, number: u64) -> String {

@@ -1,7 +1,7 @@
-//! Files that a disk keeps for a restore: those of the metadata's copy, and the group table.
+//! Files that a disk keeps for a restore: those of the metadata's copy, parts of audit trails, and the group table.
 //!
 //! A file gets its name only after it was synced. These files may use a part of the reserve: shards are reclaimed only
-//! once their deletion is in the copy, so a full disk must still take it.
+//! once their deletion is in the copy, so a full disk must still take it. Trails only grow, so they stop first.
 
 use super::throttle::BackgroundThrottle;
 use super::{DiskHandle, OpenDisk};
@@ -9,18 +9,20 @@ use crate::format::{kept_file, stamp};
 use crate::volumes::error::{DiskError, is_transient};
 use bytes::Bytes;
 use messages::disk_copy::{
-    CopyAnswer, CopyCall, CopyEpoch, CopyError, CopyFileKind, CopyFileName, MAX_FILE_BYTES,
-    max_listed,
+    CopyAnswer, CopyCall, CopyEpoch, CopyError, CopyFileKind, CopyFileName, KeptName,
+    MAX_FILE_BYTES, TrailPartName, max_listed, max_trail_files,
 };
 use messages::shard_store::{DiskState, ReadError};
 use std::io;
+use std::str::FromStr;
 use types::{ByteCount, ByteOffset};
 
 /// A file that is being written. The next write replaces one that a crash has left.
 const UNFINISHED: &str = "kept.new";
-/// The part of the reserve that a snapshot leaves free, and the part that all other files leave.
-const LEFT_BY_BLOCKS: u64 = 2;
-const LEFT_BY_OTHERS: u64 = 8;
+/// The eighths of the reserve that a trail leaves free, that a snapshot leaves, and that all other files leave.
+const LEFT_BY_TRAILS: u64 = 6;
+const LEFT_BY_BLOCKS: u64 = 4;
+const LEFT_BY_OTHERS: u64 = 1;
 
 impl DiskHandle {
     pub(crate) async fn answer_copy_call(
@@ -35,8 +37,8 @@ impl DiskHandle {
         match call {
             CopyCall::List => return disk.list_copy(None).await,
             CopyCall::ListAfter(name) => return disk.list_copy(Some(name)).await,
-            CopyCall::Read(name) => return disk.read_copy(name).await.map(CopyAnswer::Content),
-            CopyCall::Verify(name) => drop(disk.read_copy(name).await?),
+            CopyCall::Read(name) => return disk.read_copy(&name).await.map(CopyAnswer::Content),
+            CopyCall::Verify(name) => drop(disk.read_copy(&name).await?),
             CopyCall::VerifyShard(key) => match self.open_disk.verify(key, throttle).await {
                 Ok(()) => {}
                 Err(ReadError::Missing { .. }) => return Err(CopyError::Missing),
@@ -44,16 +46,30 @@ impl DiskHandle {
                 Err(error) => return Err(unavailable(error)),
             },
             CopyCall::Write(name, content) => {
-                if content.len() > MAX_FILE_BYTES || !name.names(&content) {
-                    return Err(CopyError::Missing);
-                }
                 let left = match name.kind {
                     CopyFileKind::Block => LEFT_BY_BLOCKS,
                     CopyFileKind::Anchor | CopyFileKind::Tip => LEFT_BY_OTHERS,
                 };
-                disk.keep(&name.to_string(), &content, left).await?;
+                disk.keep_copy(&name, &content, left).await?;
             }
             CopyCall::Remove(epoch, names) => disk.remove_copies(epoch, &names).await?,
+            CopyCall::ListTrails {
+                prefix,
+                after,
+                most,
+            } => return disk.list_trails(&prefix, &after, most).await,
+            CopyCall::WriteTrail(name, content) => {
+                disk.keep_copy(&name, &content, LEFT_BY_TRAILS).await?;
+            }
+            CopyCall::ReadTrail(name, range) => {
+                let read = match range {
+                    Some((at, length)) => disk.read_range(&name, at, length).await,
+                    None => disk.read_copy(&name).await,
+                };
+                return read.map(CopyAnswer::Content);
+            }
+            CopyCall::VerifyTrail(name) => drop(disk.read_copy(&name).await?),
+            CopyCall::RemoveTrails(names) => disk.remove_all(&names).await?,
         }
         Ok(CopyAnswer::Done)
     }
@@ -70,7 +86,7 @@ impl DiskHandle {
 
 impl OpenDisk {
     async fn list_copy(&self, after: Option<CopyFileName>) -> Result<CopyAnswer, CopyError> {
-        let mut names = self.copy_files().await?;
+        let mut names: Vec<CopyFileName> = self.kept_names().await?;
         names.retain(|name| Some(*name) > after);
         if names.len() <= max_listed() {
             return Ok(CopyAnswer::Files(names));
@@ -80,13 +96,44 @@ impl OpenDisk {
         Ok(CopyAnswer::FirstFiles(names))
     }
 
-    async fn copy_files(&self) -> Result<Vec<CopyFileName>, CopyError> {
+    async fn list_trails(
+        &self,
+        prefix: &str,
+        after: &str,
+        most: usize,
+    ) -> Result<CopyAnswer, CopyError> {
+        let mut names: Vec<TrailPartName> = self.kept_names().await?;
+        names.retain(|name| name.file.starts_with(prefix) && *name.file > *after);
+        names.sort_unstable();
+        let files = names.chunk_by(|one, next| one.file == next.file);
+        let count = files
+            .take(most.min(max_trail_files()))
+            .map(<[_]>::len)
+            .sum();
+        let has_more = count < names.len();
+        names.truncate(count);
+        Ok(CopyAnswer::TrailParts(names, has_more))
+    }
+
+    async fn kept_names<N: FromStr>(&self) -> Result<Vec<N>, CopyError> {
         let entries = self.disk.list().await.map_err(unavailable)?;
         let names = entries.iter().filter_map(|entry| entry.name.parse().ok());
         Ok(names.collect())
     }
 
-    /// Writes a file, unless less than `1 / left` of the reserve would stay free.
+    async fn keep_copy(
+        &self,
+        name: &impl KeptName,
+        content: &[u8],
+        left: u64,
+    ) -> Result<(), CopyError> {
+        if content.len() > MAX_FILE_BYTES || !name.names(content) {
+            return Err(CopyError::Missing);
+        }
+        self.keep(&name.to_string(), content, left).await
+    }
+
+    /// Writes a file, unless less than `left` eighths of the reserve would stay free.
     async fn keep(&self, name: &str, content: &[u8], left: u64) -> Result<(), CopyError> {
         let _one_at_a_time = self.keeping.lock().await;
         self.check_writable().map_err(unavailable)?;
@@ -95,7 +142,7 @@ impl OpenDisk {
         let bytes = kept_file::encode(content);
         let free = self.disk.free_space().await.map_err(unavailable)?;
         let reserve = self.state().store.reserved_for_removals();
-        if free.get() < bytes.len() as u64 + reserve / left {
+        if free.get() < bytes.len() as u64 + reserve / 8 * left {
             return Err(CopyError::Full);
         }
         let written = async {
@@ -114,7 +161,7 @@ impl OpenDisk {
 
     /// Removes a file whose bytes are wrong, so that the leader finds it missing and writes it again. A read error says
     /// nothing about the bytes.
-    async fn read_copy(&self, name: CopyFileName) -> Result<Bytes, CopyError> {
+    async fn read_copy(&self, name: &impl KeptName) -> Result<Bytes, CopyError> {
         let text = name.to_string();
         let read = async {
             let file = self.disk.open_read_only(&text).await?;
@@ -125,19 +172,36 @@ impl OpenDisk {
             }
             (file.read(ByteOffset::ZERO, ByteCount::new(whole_blocks))).await
         };
-        let bytes = read.await.map_err(|error: io::Error| {
-            match error.kind() == io::ErrorKind::NotFound || disk::is_unreadable(&error) {
-                true => CopyError::Missing,
-                false => unavailable(error),
-            }
-        })?;
+        let bytes = read.await.map_err(read_failure)?;
         if let Some(content) = kept_file::content(&bytes).filter(|it| name.names(it)) {
             return Ok(bytes.slice_ref(content));
         }
-        tracing::error!(disk = %self.id, file = text, "a file of the metadata's copy is damaged; it will be written again");
+        tracing::error!(disk = %self.id, file = text, "a file of the metadata's copy or of an audit trail is damaged; it will be written again");
         let removed = self.remove_if_there(&text).await;
         removed.map_err(|error| self.note_failure(error))?;
         Err(CopyError::Missing)
+    }
+
+    /// Some bytes of a file's content, unchecked.
+    async fn read_range(
+        &self,
+        name: &TrailPartName,
+        at: u32,
+        length: u32,
+    ) -> Result<Bytes, CopyError> {
+        let (first, length) = (kept_file::HEADER_BYTES + at as usize, length as usize);
+        if length > MAX_FILE_BYTES {
+            return Err(CopyError::Missing);
+        }
+        let skipped = first % disk::BLOCK;
+        let blocks = (skipped + length).next_multiple_of(disk::BLOCK);
+        let read = async {
+            let file = self.disk.open_read_only(&name.to_string()).await?;
+            let from = ByteOffset::new((first - skipped) as u64);
+            file.read(from, ByteCount::new(blocks as u64)).await
+        };
+        let bytes = read.await.map_err(read_failure)?;
+        Ok(bytes.slice(skipped..skipped + length))
     }
 
     async fn remove_copies(
@@ -145,9 +209,14 @@ impl OpenDisk {
         epoch: CopyEpoch,
         names: &[CopyFileName],
     ) -> Result<(), CopyError> {
-        if self.copy_files().await?.iter().any(|it| it.epoch > epoch) {
+        let kept: Vec<CopyFileName> = self.kept_names().await?;
+        if kept.iter().any(|it| it.epoch > epoch) {
             return Err(CopyError::Superseded);
         }
+        self.remove_all(names).await
+    }
+
+    async fn remove_all(&self, names: &[impl KeptName]) -> Result<(), CopyError> {
         let removed = async {
             for name in names {
                 self.remove_if_there(&name.to_string()).await?;
@@ -178,6 +247,14 @@ impl OpenDisk {
                 told
             }
         }
+    }
+}
+
+fn read_failure(error: io::Error) -> CopyError {
+    use io::ErrorKind::{NotFound, UnexpectedEof};
+    match matches!(error.kind(), NotFound | UnexpectedEof) || disk::is_unreadable(&error) {
+        true => CopyError::Missing,
+        false => unavailable(error),
     }
 }
 

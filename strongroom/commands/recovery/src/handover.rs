@@ -27,8 +27,8 @@ pub(crate) async fn remove_member(
     let name = known().shown(node);
     if is_silent && anchors.iter().any(|anchor| anchor.node == node) {
         eprintln!(
-            "strongroom: {name} does not answer. Unless it hands over its audit trail now, reports will name it as not \
-             covered"
+            "strongroom: {name} does not answer. Reports will have only those of its audit records that have reached the \
+             data disks"
         );
     }
     loop {

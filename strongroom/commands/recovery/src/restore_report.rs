@@ -33,7 +33,7 @@ pub(crate) fn lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
         if is_audited { "on" } else { "off" }
     ));
     if is_audited {
-        let gap = "audit    the records of the old metadata servers are not restored; `audit verify` names that gap";
+        let gap = "audit    reports have the records that reached the data disks; `audit verify` names what is missing";
         lines.push(gap.to_owned());
     }
     lines.extend(access.buckets.iter().map(bucket_line));

@@ -75,7 +75,7 @@ pub(super) fn set_aside(server: Server<'_>) -> Result<()> {
     let printed = server.program(&["metadata", "set-aside", "--data", &server.data()], &[])?;
     match printed.strip_prefix("moved") {
         Some(aside) => write_line(&format!(
-            "{}: its old server is in {}, with keys and its audit trail, which no report has any more",
+            "{}: its old server is in {}, with its keys and any audit records that the data disks lack",
             server.machine.name,
             aside.trim()
         )),

@@ -37,6 +37,8 @@ pub(super) async fn bootstrap(
                 raised.context("raising the feature level")?;
                 let begun = leader.server().reclaimer.begin_usage().await;
                 begun.context("beginning to count usage")?;
+                let audited = leader.registrar().turn_on_audit().await;
+                audited.context("turning on the audit")?;
             }
             let published = servers.publish_addresses(leader).await;
             published.context("recording the addresses of the metadata servers")?;

@@ -6,8 +6,8 @@ use crate::role::storage_part::UpkeepArgs;
 use clap::builder::RangedU64ValueParser;
 
 /// The flags that `-h` shows. `--help` shows all.
-const FIRST_FLAGS: [&str; 8] = [
-    "trial", "data", "disks", "profile", "metadata", "s3", "s3_tls", "audit",
+const FIRST_FLAGS: [&str; 7] = [
+    "trial", "data", "disks", "profile", "metadata", "s3", "s3_tls",
 ];
 
 #[derive(clap::Args)]

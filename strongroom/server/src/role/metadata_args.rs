@@ -78,8 +78,8 @@ pub struct MetadataArgs {
     /// Log entries that are kept after a snapshot, for servers that are behind [default: 100000]
     #[arg(long, value_name = "ENTRIES", env = "STRONGROOM_KEEP_ENTRIES")]
     pub keep_entries: Option<u64>,
-    /// Record who reads and changes what before it is answered (true or false); `strongroom audit` shows it [default:
-    /// false]
+    /// Record who reads and changes what before it is answered (true or false); `strongroom audit` shows it. Once it
+    /// is on, only two operators turn it off [default: true]
     #[arg(long, value_name = "BOOL", env = "STRONGROOM_AUDIT")]
     pub audit: Option<bool>,
     /// Days after which these records are removed, at least 30 [default: never]
@@ -101,8 +101,8 @@ pub struct MetadataArgs {
     /// The user who owns that bucket. The archive gets the label of this user's access key
     #[arg(long, value_name = "NAME", env = "STRONGROOM_AUDIT_ARCHIVE_USER")]
     pub audit_archive_user: Option<String>,
-    /// Move finished files of the audit trail to this locked bucket of another store, such as `s3://trails/site-1`
-    /// [default: they stay]
+    /// Copy finished files of the audit trail to this locked bucket of another store, such as `s3://trails/site-1`
+    /// [default: nowhere]
     #[arg(long, value_name = "URL", env = "STRONGROOM_AUDIT_S3")]
     pub audit_s3: Option<String>,
 }

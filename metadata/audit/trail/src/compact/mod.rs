@@ -122,6 +122,12 @@ impl CompactFile {
         self.entries().await.map(drop)
     }
 
+    /// Its sealed bytes.
+    pub(super) async fn content(&self) -> io::Result<bytes::Bytes> {
+        let length = self.file.file.length().await?;
+        self.file.file.read(ByteOffset::ZERO, length).await
+    }
+
     /// Gives the space of the segments back to the disk.
     pub(super) async fn free_segments(&self) -> io::Result<()> {
         let blocks = u64::from(self.summary.index_block.saturating_sub(1));

@@ -2,93 +2,13 @@
 
 use super::*;
 use crate::samples::*;
-use crate::{StoreFuture, TrailStore};
 use bytes::Bytes;
 use disk::BLOCK;
 use disk::sim::SimDisk;
-use futures::FutureExt;
 use messages::trail::{AuditFilter, TrailPiece, WantedRecords};
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::future::ready;
-use types::ByteCount;
+use types::ByteOffset;
 
 const FIRST: &str = "server-1/trail-00000001";
-
-#[derive(Clone, Copy, Default, PartialEq)]
-enum Fault {
-    #[default]
-    None,
-    Away,
-    FlipsABit,
-    IgnoresLocks,
-}
-
-#[derive(Default)]
-struct MemoryStore {
-    files: Mutex<BTreeMap<String, (Bytes, WallTime)>>,
-    fault: Mutex<Fault>,
-}
-
-impl MemoryStore {
-    fn answer<T: Send + 'static>(&self, answer: T) -> StoreFuture<'_, T> {
-        let is_there = *self.fault.lock() != Fault::Away;
-        ready(
-            is_there
-                .then_some(answer)
-                .ok_or_else(|| io::Error::other("away")),
-        )
-        .boxed()
-    }
-}
-
-impl TrailStore for MemoryStore {
-    fn list<'a>(
-        &'a self,
-        prefix: &'a str,
-        after: &'a str,
-        most: usize,
-    ) -> StoreFuture<'a, Vec<(String, ByteCount)>> {
-        let files = self.files.lock();
-        let files = files
-            .iter()
-            .filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after)
-            .take(most);
-        let files = files.map(|(name, (it, _))| (name.clone(), ByteCount::new(it.len() as u64)));
-        self.answer(files.collect())
-    }
-
-    fn read<'a>(
-        &'a self,
-        name: &'a str,
-        at: ByteOffset,
-        length: ByteCount,
-    ) -> StoreFuture<'a, Bytes> {
-        let at = usize::try_from(at.get()).unwrap();
-        self.answer(self.files.lock()[name].0.slice(at..at + length.as_usize()))
-    }
-
-    fn put<'a>(&'a self, name: &'a str, content: Bytes, until: WallTime) -> StoreFuture<'a, ()> {
-        let mut content = content.to_vec();
-        content[BLOCK + 50] ^= u8::from(*self.fault.lock() == Fault::FlipsABit);
-        let replaced = self
-            .files
-            .lock()
-            .insert(name.to_owned(), (content.into(), until));
-        assert_eq!(replaced, None);
-        self.answer(())
-    }
-
-    fn locked_until<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<WallTime>> {
-        let locks = *self.fault.lock() != Fault::IgnoresLocks;
-        self.answer(locks.then_some(self.files.lock()[name].1))
-    }
-
-    fn lock<'a>(&'a self, name: &'a str, until: WallTime) -> StoreFuture<'a, ()> {
-        self.files.lock().get_mut(name).unwrap().1 = until;
-        self.answer(())
-    }
-}
 
 /// So many days after the records were written.
 fn at_day(day: u64, days: Option<u64>) -> Retention {

@@ -4,7 +4,9 @@ use super::placement::DiskMap;
 use bytes::Bytes;
 use ca::{Credentials, Identity, Role};
 use futures::{StreamExt, stream};
-use messages::disk_copy::{self, CopyAnswer, CopyCall, CopyError, CopyFileName, MAX_MESSAGE_BYTES};
+use messages::disk_copy::{
+    self, CopyAnswer, CopyCall, CopyError, CopyFileName, KeptName, MAX_MESSAGE_BYTES,
+};
 use parking_lot::Mutex;
 use rpc::bulk::{BulkRequest, ConnectionPool, PoolLimits};
 use rpc::{AddressBook, Method, StatusCode};
@@ -16,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use types::{ClusterId, DiskId, HostAddress, NodeId, codec};
 
 /// How many disks are called at once.
-const AT_ONCE: usize = 128;
+pub(super) const AT_ONCE: usize = 128;
 /// For a short write. It leaves time for another disk before the copy is no longer current.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The least speed of a long write.
@@ -109,12 +111,11 @@ impl CopyDisks {
     pub(super) async fn read(
         &self,
         fleet: &DiskMap,
-        name: CopyFileName,
+        name: &impl KeptName,
         holders: &[DiskId],
     ) -> Option<Bytes> {
         for disk in holders {
-            if let Ok(CopyAnswer::Content(content)) =
-                self.call(fleet, *disk, &CopyCall::Read(name)).await
+            if let Ok(CopyAnswer::Content(content)) = self.call(fleet, *disk, &name.read()).await
                 && name.names(&content)
             {
                 return Some(content);
@@ -128,11 +129,11 @@ impl CopyDisks {
         &self,
         fleet: &DiskMap,
         disks: &[DiskId],
-        name: CopyFileName,
+        name: &impl KeptName,
         content: &Bytes,
     ) -> (Vec<DiskId>, Option<String>) {
         let (mut written, mut failure) = (Vec::new(), None);
-        let call = CopyCall::Write(name, content.clone());
+        let call = name.write(content.clone());
         for (disk, answer) in self.call_each(fleet, disks, &call).await {
             match answer {
                 Ok(_) => {
@@ -154,25 +155,46 @@ impl CopyDisks {
     pub(super) async fn replicate(
         &self,
         fleet: &DiskMap,
-        name: CopyFileName,
+        name: &impl KeptName,
+        content: &Bytes,
+        holders: Vec<DiskId>,
+    ) -> Result<Vec<DiskId>, String> {
+        let least = fleet.replicas().max(1);
+        let (kept, failure) = self.spread(fleet, name, content, holders, least).await;
+        failure.map_or(Ok(kept), Err)
+    }
+
+    /// The same with as many replicas as the disks take. If those are fewer than `least`, it returns the disks that have
+    /// the file, and why.
+    pub(super) async fn spread(
+        &self,
+        fleet: &DiskMap,
+        name: &impl KeptName,
         content: &Bytes,
         mut holders: Vec<DiskId>,
-    ) -> Result<Vec<DiskId>, String> {
+        least: usize,
+    ) -> (Vec<DiskId>, Option<String>) {
         let (mut usable, mut failure) = (self.usable(fleet), None);
         usable.extend(&holders);
+        let (mut tried, mut has_second_chance) = (BTreeSet::new(), true);
         loop {
-            let chosen = fleet.choose(&name.digest, &usable, &holders);
-            if chosen.len() < fleet.replicas().max(1) {
+            let chosen = fleet.choose(name.digest(), &usable, &holders);
+            if chosen.len() < fleet.replicas().max(1) && std::mem::take(&mut has_second_chance) {
                 self.forget_failures();
-                return Err(too_few_disks(fleet, failure));
+                usable.extend(fleet.staying().filter(|disk| !tried.contains(disk)));
+                continue;
+            }
+            if chosen.len() < least {
+                return (holders, Some(too_few_disks(fleet, failure)));
             }
             let mut lacking = chosen.clone();
             lacking.retain(|disk| !holders.contains(disk));
             if lacking.is_empty() {
-                return Ok(chosen);
+                return (chosen, None);
             }
             let (written, why) = self.write(fleet, &lacking, name, content).await;
             usable.retain(|disk| !lacking.contains(disk) || written.contains(disk));
+            tried.extend(lacking);
             holders.extend(written);
             failure = why.or(failure);
         }
@@ -199,7 +221,7 @@ impl CopyDisks {
         call: &CopyCall,
     ) -> Result<CopyAnswer, CopyError> {
         let limit = match call {
-            CopyCall::Write(_, content) => {
+            CopyCall::Write(_, content) | CopyCall::WriteTrail(_, content) => {
                 WRITE_TIMEOUT + Duration::from_secs((content.len() / BYTES_A_SECOND) as u64)
             }
             _ => OTHER_TIMEOUT,
@@ -211,7 +233,9 @@ impl CopyDisks {
             (Err(CopyError::Unavailable(_) | CopyError::Full), _) => {
                 self.failed.lock().insert(disk, Instant::now());
             }
-            (Ok(_), CopyCall::Write(..)) => drop(self.failed.lock().remove(&disk)),
+            (Ok(_), CopyCall::Write(..) | CopyCall::WriteTrail(..)) => {
+                self.failed.lock().remove(&disk);
+            }
             _ => {}
         }
         answer

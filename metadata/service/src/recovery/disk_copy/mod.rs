@@ -13,6 +13,8 @@
 //! | `keeper.rs` | one leadership: what it reads from the rows, and shares between its two loops |
 //! | `tips.rs` | the loop that adds the log |
 //! | `snapshots.rs`, `sweep.rs` | the loop that sends snapshots, replaces lost replicas, and removes old files |
+//! | `replicas.rs` | gives a file its replicas again |
+//! | `trails/` | the audit trails, which are kept in the same way |
 //! | `progress.rs` | what the rest of the server knows of it |
 //! | `reader.rs` | finds and checks the newest copy for a restore |
 //!
@@ -32,8 +34,10 @@ mod pieces;
 pub(crate) mod placement;
 pub(crate) mod progress;
 mod reader;
+mod replicas;
 mod snapshots;
 mod sweep;
 mod tips;
+pub(crate) mod trails;
 
 pub use reader::{CopyFiles, CopyReadError, CopySearch, Doubt, FoundCopy, FoundDisk, OpeningKeys};

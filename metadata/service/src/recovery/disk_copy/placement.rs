@@ -79,6 +79,15 @@ impl DiskMap {
             && (voting.is_empty() || 2 * votes > voting.len())
     }
 
+    /// The disks with slots that have not answered, if a well spread file could have all its replicas on them.
+    pub(super) fn could_hide_a_file(&self, answering: &BTreeSet<DiskId>) -> Option<Vec<DiskId>> {
+        let mut silent = self.voting();
+        let best = self.spread(&self.choose(&[0; 32], &silent.iter().copied().collect(), &[]));
+        silent.retain(|disk| !answering.contains(disk));
+        let is_enough = (self.spread(&silent).iter().zip(best)).all(|(has, best)| *has >= best);
+        (is_enough && !silent.is_empty()).then_some(silent)
+    }
+
     /// The disks for a file, among `usable`. Disks that have it keep it, unless others spread it better. Fewer than
     /// [`Self::replicas`] if there are not enough.
     pub(super) fn choose(
@@ -186,6 +195,23 @@ mod tests {
                 can,
                 "{disks} {taking}"
             );
+        }
+    }
+
+    /// A listing is in doubt only if the silent disks are as many and as spread as the replicas of a file.
+    #[test]
+    fn only_spread_silent_disks_hide_a_file() {
+        for (servers, silent, hides) in [
+            (3, &[0, 3, 1, 4][..], false),
+            (3, &[0, 1, 2], true),
+            (1, &[0, 1], false),
+            (1, &[0, 1, 2], true),
+            (3, &[], false),
+        ] {
+            let fleet = fleet(0, servers, 6);
+            let answering = fleet.all().filter(|disk| !silent.contains(&disk.get()));
+            let found = fleet.could_hide_a_file(&answering.collect());
+            assert_eq!(found.is_some(), hides, "{servers} {silent:?}");
         }
     }
 

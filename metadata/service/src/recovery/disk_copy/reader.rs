@@ -6,7 +6,7 @@
 //! names. If a newer state may be on disks that are missing, the result says so.
 
 use super::format::{Anchor, Catalogue, Tip};
-use messages::disk_copy::{CopyFileKind, CopyFileName};
+use messages::disk_copy::{CopyFileKind, CopyFileName, KeptName};
 use messages::metadata::WallTime;
 use messages::recovery::RecoveryKeyId;
 use metadata_core::ClusterKeys;

@@ -40,7 +40,7 @@ impl Keeper {
         let (facts, fleet) = (self.facts().await.ok()?, self.fleet());
         let holders = holders(&self.disks.list(&fleet).await);
         let read =
-            async |name: CopyFileName| self.disks.read(&fleet, name, holders.get(&name)?).await;
+            async |name: CopyFileName| self.disks.read(&fleet, &name, holders.get(&name)?).await;
         let is_tip = |name: &&CopyFileName| {
             name.kind == CopyFileKind::Tip && name.epoch.incarnation == self.epoch.incarnation
         };
@@ -205,7 +205,7 @@ impl Keeper {
     ) -> Result<CopyFileName, String> {
         let (name, file) = (self.seal(ring, (purpose, self.next_serial()), plain)).await?;
         let fleet = self.fleet();
-        (self.disks.replicate(&fleet, name, &file, Vec::new())).await?;
+        (self.disks.replicate(&fleet, &name, &file, Vec::new())).await?;
         Ok(name)
     }
 }

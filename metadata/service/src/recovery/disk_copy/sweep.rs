@@ -5,14 +5,14 @@
 use super::disks::{Listing, holders};
 use super::keeper::{CopyContent, Keeper, WrittenAnchor};
 use super::placement::DiskMap;
+use super::replicas::{ReplicaRepair, SilentDisks};
 use super::snapshots::SentFiles;
 use futures::{StreamExt, stream};
-use messages::disk_copy::{CURRENT_WITHIN_MS, CopyCall, CopyError, CopyFileName, max_removed};
+use messages::disk_copy::{CURRENT_WITHIN_MS, CopyCall, CopyFileName, max_removed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use types::DiskId;
-use types::cluster_settings::Setting;
 
 /// Between two looks at the disks of the cluster and at the snapshot.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -21,15 +21,13 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// All files are verified in so many sweeps, which is a week.
 const SWEEPS_A_ROUND: usize = 7 * 24 * 60;
-/// How long a silent disk is waited for if healing is off.
-const DEFAULT_PATIENCE: Duration = Duration::from_secs(900);
 /// How many disks remove files at once.
 const AT_ONCE: usize = 32;
 
 /// What one sweep leaves to the next.
 #[derive(Default)]
 struct SweepMemory {
-    silent_since: BTreeMap<DiskId, Instant>,
+    silent: SilentDisks,
     verified_up_to: Option<CopyFileName>,
 }
 
@@ -110,31 +108,20 @@ impl Keeper {
         let listing = self.disks.list(&fleet).await;
         let mut holders = holders(&listing);
         let needed = needed_files(&copy);
-        self.verify_some(&fleet, &needed, &mut holders, memory)
-            .await;
+        let (answering, settings) = (
+            listing.keys().copied().collect(),
+            &self.recovery.core.settings,
+        );
+        let is_patient = memory.silent.are_waited_for(&fleet, &answering, settings);
+        let repair = ReplicaRepair::new(&self.disks, &fleet, &answering, is_patient);
+        verify_some(&repair, &needed, &mut holders, memory).await;
         self.spread_anchor(&fleet, &listing, &anchor).await;
 
-        let is_patient = self.waits_for_silent_disks(&fleet, &listing, memory);
         let (mut lacking, mut is_lost) = (0, false);
-        let mut usable = self.disks.usable(&fleet);
-        usable.retain(|disk| listing.contains_key(disk));
-        let best = fleet.spread(&fleet.choose(&[0; 32], &usable, &[]));
         for name in &needed {
             let has = holders.entry(*name).or_default();
-            let spread = fleet.spread(has);
-            let is_well = spread[0] == fleet.replicas()
-                && (spread.iter().zip(best)).all(|(has, best)| *has >= best);
-            // The anchor says where the newest tip is, and a disk that is back within minutes still has its files.
-            let waits = *name == copy.tip || is_patient && has.len() == spread[0] && spread[0] > 1;
-            if !(is_well && has.len() == spread[0] || waits) {
-                match self.disks.read(&fleet, *name, has).await {
-                    Some(file) => {
-                        let kept = self.disks.replicate(&fleet, *name, &file, has.clone());
-                        *has = kept.await.unwrap_or_else(|_| has.clone());
-                    }
-                    None => is_lost = true,
-                }
-            }
+            // The anchor says where the newest tip is.
+            is_lost |= *name != copy.tip && !repair.mend(name, has).await;
             lacking += u64::from(has.len() < fleet.replicas());
         }
         (self.progress()).update(|known| known.told.files_lacking_replicas = lacking);
@@ -173,52 +160,15 @@ impl Keeper {
         name.epoch.incarnation < self.epoch.incarnation
     }
 
-    /// Whether a disk is silent, and none has been for as long as healing waits.
-    fn waits_for_silent_disks(
-        &self,
-        fleet: &DiskMap,
-        listing: &Listing,
-        memory: &mut SweepMemory,
-    ) -> bool {
-        let silent = fleet.voting().into_iter();
-        let silent = silent.filter(|disk| !listing.contains_key(disk));
-        let since = |disk| *memory.silent_since.get(&disk).unwrap_or(&Instant::now());
-        memory.silent_since = silent.map(|disk| (disk, since(disk))).collect();
-        let patience = self.recovery.core.settings.number(Setting::HEAL_AFTER);
-        let patience = patience.map_or(DEFAULT_PATIENCE, Duration::from_secs);
-        let longest = memory.silent_since.values().min();
-        longest.is_some_and(|since| since.elapsed() < patience)
-    }
-
-    /// Has the disks read the next files. A disk whose file is damaged no longer counts as its holder.
-    async fn verify_some(
-        &self,
-        fleet: &DiskMap,
-        needed: &BTreeSet<CopyFileName>,
-        holders: &mut Holders,
-        memory: &mut SweepMemory,
-    ) {
-        let after = memory.verified_up_to.take();
-        let next = needed.iter().filter(|name| Some(**name) > after);
-        let next: Vec<_> = next.take(needed.len() / SWEEPS_A_ROUND + 4).collect();
-        for name in next {
-            let has = holders.entry(*name).or_default();
-            for disk in has.clone() {
-                let verified = self.disks.call(fleet, disk, &CopyCall::Verify(*name)).await;
-                if verified == Err(CopyError::Missing) {
-                    has.retain(|other| *other != disk);
-                }
-            }
-            memory.verified_up_to = Some(*name).filter(|_| needed.last() != Some(name));
-        }
-    }
-
     /// Writes the anchor to the disks that are new, or were away.
     async fn spread_anchor(&self, fleet: &DiskMap, listing: &Listing, anchor: &WrittenAnchor) {
         let lacks =
             |disk: &DiskId| (listing.get(disk)).is_some_and(|it| !it.contains(&anchor.name));
         let lacking: Vec<DiskId> = fleet.staying().filter(lacks).collect();
-        (self.disks.write(fleet, &lacking, anchor.name, &anchor.file)).await;
+        (self
+            .disks
+            .write(fleet, &lacking, &anchor.name, &anchor.file))
+        .await;
     }
 
     /// Removes the listed files that do not stay. Returns the disks that may still have others.
@@ -244,6 +194,22 @@ impl Keeper {
         let cleared: BTreeSet<Option<DiskId>> = cleared.collect().await;
         let all = fleet.disks.keys().copied();
         all.filter(|disk| !cleared.contains(&Some(*disk))).collect()
+    }
+}
+
+/// Has the disks read the next files.
+async fn verify_some(
+    repair: &ReplicaRepair<'_>,
+    needed: &BTreeSet<CopyFileName>,
+    holders: &mut Holders,
+    memory: &mut SweepMemory,
+) {
+    let after = memory.verified_up_to.take();
+    let next = needed.iter().filter(|name| Some(**name) > after);
+    let next: Vec<_> = next.take(needed.len() / SWEEPS_A_ROUND + 4).collect();
+    for name in next {
+        repair.verify(name, holders.entry(*name).or_default()).await;
+        memory.verified_up_to = Some(*name).filter(|_| needed.last() != Some(name));
     }
 }
 

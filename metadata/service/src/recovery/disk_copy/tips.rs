@@ -204,7 +204,11 @@ impl Keeper {
     ) -> Result<CopyContent, String> {
         let purpose = (BlockPurpose::Tip, tip.serial);
         let (name, file) = (self.seal(facts.ring()?, purpose, codec::encode(&tip))).await?;
-        if let (_, Some(why)) = self.disks.write(fleet, &terms.tip_disks, name, &file).await {
+        if let (_, Some(why)) = self
+            .disks
+            .write(fleet, &terms.tip_disks, &name, &file)
+            .await
+        {
             return Err(why);
         }
         Ok(CopyContent {
@@ -242,7 +246,7 @@ impl Keeper {
     async fn write_anchor(&self, fleet: &DiskMap, anchor: &WrittenAnchor) -> Result<(), String> {
         let usable: Vec<DiskId> = self.disks.usable(fleet).into_iter().collect();
         let (written, failure) =
-            (self.disks.write(fleet, &usable, anchor.name, &anchor.file)).await;
+            (self.disks.write(fleet, &usable, &anchor.name, &anchor.file)).await;
         let voters = &anchor.terms.disks;
         let (votes, all) = (
             voters.iter().filter(|it| written.contains(it)).count(),

@@ -138,7 +138,7 @@ async fn a_pause_holds_healing_and_drains() {
 /// A pause that nobody ends lasts a day from the last command.
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_pause_ends() {
-    let mut hall = Hall::new(7, 1, None).await;
+    let hall = Hall::new(7, 1, None).await;
     for (asks, hours, is_paused) in [(true, 23, true), (true, 23, true), (false, 2, false)] {
         if asks {
             hall.server.fleet.pause_repairs(true).await.unwrap();

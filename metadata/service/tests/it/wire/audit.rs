@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind::NotFound;
 use std::sync::Arc;
 use strongroom_metadata::raft::NodeConfig;
-use strongroom_metadata::trail::{StoreFuture, TrailStore};
+use strongroom_metadata::trail::{StoreFuture, StoredFiles, TrailStore};
 use strongroom_metadata::{RecordSelection, ServerConfig, TrailReading};
 use types::cluster_settings::{Setting, SettingValue};
 use types::reason::Reason;
@@ -52,7 +52,7 @@ pub(super) fn audited() -> World {
 /// A store that has no files, and takes none.
 struct EmptyStore;
 
-impl TrailStore for EmptyStore {
+impl StoredFiles for EmptyStore {
     fn list<'a>(
         &'a self,
         _: &'a str,
@@ -65,7 +65,9 @@ impl TrailStore for EmptyStore {
     fn read<'a>(&'a self, _: &'a str, _: ByteOffset, _: ByteCount) -> StoreFuture<'a, Bytes> {
         Box::pin(async { Err(NotFound.into()) })
     }
+}
 
+impl TrailStore for EmptyStore {
     fn put<'a>(&'a self, _: &'a str, _: Bytes, _: WallTime) -> StoreFuture<'a, ()> {
         Box::pin(async { Err(NotFound.into()) })
     }

@@ -46,7 +46,6 @@ pub(super) enum Purpose<'a> {
 /// Reads trails, and keeps the records that are wanted.
 struct TrailReader<'a> {
     purpose: Purpose<'a>,
-    members: &'a [NodeId],
     reading: TrailReading,
     found: RecordSelection,
 }
@@ -91,7 +90,6 @@ pub(super) fn read_trails(
         let nodes: Vec<NodeId> = members.iter().map(|member| member.node).collect();
         let mut reader = TrailReader {
             purpose,
-            members: &nodes,
             reading: TrailReading::new(&nodes, &all, &anchors, earlier),
             found: RecordSelection::default(),
         };
@@ -120,7 +118,7 @@ pub(super) fn read_trails(
             if let Err(error) = reader.read_store(&answering, former).await {
                 let former = former.number();
                 failures.push(format!(
-                    "reading the moved files of the former metadata server {former}: {error:#}"
+                    "reading the stored trail of metadata server {former}: {error:#}"
                 ));
             }
         }
@@ -151,7 +149,7 @@ fn connect(own: &Credentials, node: NodeId, address: &str) -> Result<RemoteServi
 }
 
 impl TrailReader<'_> {
-    /// Reads the moved files of a former member, from the first server that has a store. Without one, they are a gap.
+    /// Reads the stored files of a former or silent member, from the first server that reaches them.
     async fn read_store(&mut self, servers: &[impl AuditTrails], former: NodeId) -> Result<()> {
         for server in servers {
             if self.read_trail(server, former).await?.on {
@@ -199,7 +197,7 @@ impl TrailReader<'_> {
         node: NodeId,
         from: Option<TrailPosition>,
     ) -> Result<TrailPage, MetadataError> {
-        let is_member = self.members.contains(&node);
+        let is_member = self.reading.answers_for_itself(node);
         let wanted = match self.purpose {
             Purpose::Verify { after } => {
                 WantedRecords::After(after.get(&node).map_or(0, |head| head.records))

@@ -63,7 +63,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
         survives += &format!("; the folders of {removed}, which left the cluster");
     }
     let mut destroyed = format!("what was deleted before {before}");
-    survives += "; names in audit records";
+    survives += "; names in audit records, which the data disks and the recovery key in use open";
     if !receipt.copies.is_empty() {
         survives += &format!("; copies in {}", copies::buckets_text(&receipt.copies));
     }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use messages::metadata::WallTime;
 use messages::trail::{parse_time, shown_time};
-use metadata::trail::{StoreFuture, TrailStore};
+use metadata::trail::{StoreFuture, StoredFiles, TrailStore};
 use parking_lot::Mutex;
 use reqwest::{Method, StatusCode};
 use s3_endpoint::{S3Answer, S3Endpoint, S3Refusal, element};
@@ -167,7 +167,7 @@ impl S3TrailStore {
     }
 }
 
-impl TrailStore for S3TrailStore {
+impl StoredFiles for S3TrailStore {
     fn list<'a>(
         &'a self,
         prefix: &'a str,
@@ -204,7 +204,9 @@ impl TrailStore for S3TrailStore {
             Ok(part)
         })
     }
+}
 
+impl TrailStore for S3TrailStore {
     fn put<'a>(&'a self, name: &'a str, content: Bytes, until: WallTime) -> StoreFuture<'a, ()> {
         self.attempt("writing", name, async move {
             let hashed = content.clone();

@@ -1,10 +1,15 @@
-//! The copy of the metadata on the data disks: the names of its files, and the calls that store them. No I/O.
+//! What metadata servers keep on the data disks, which is a copy of the metadata and their audit trails: the names of the
+//! files, and the calls that store them. No I/O.
 //!
 //! ```text
 //! POST /copy/DISK     body: a CopyCall     answer: a Result of CopyAnswer and CopyError, always with status 200
 //! ```
 //!
 //! Only metadata servers may call. To a storage server the files are opaque, and it goes by their names alone.
+
+mod trail_part;
+
+pub use trail_part::TrailPartName;
 
 use super::metadata::WallTime;
 use super::recovery::RecoveryKeyId;
@@ -28,6 +33,11 @@ const PREFIX: &str = "copy";
 /// The most names in one answer.
 pub fn max_listed() -> usize {
     lowered_for_tests(100_000)
+}
+
+/// The most files of trails whose parts one answer names.
+pub fn max_trail_files() -> usize {
+    lowered_for_tests(20_000)
 }
 
 /// The most names that a disk removes within the time of a call.
@@ -55,6 +65,20 @@ pub fn path(disk: DiskId) -> String {
 pub fn parse_path(text: &str) -> Option<DiskId> {
     let disk = DiskId::new(text.strip_prefix(PATH)?.parse().ok()?);
     (path(disk) == text).then_some(disk)
+}
+
+/// The name of a file that a disk keeps for the metadata servers, and the calls for that file.
+pub trait KeptName: fmt::Display + Sync {
+    /// SHA-256 of the content.
+    fn digest(&self) -> &[u8; 32];
+    fn write(&self, content: Bytes) -> CopyCall;
+    fn read(&self) -> CopyCall;
+    fn verify(&self) -> CopyCall;
+
+    /// Whether this is the file's content.
+    fn names(&self, content: &[u8]) -> bool {
+        *self.digest() == digest(content)
+    }
 }
 
 /// One leadership of a metadata server. A later one has a higher epoch, also across restores.
@@ -110,10 +134,23 @@ impl CopyFileName {
             digest: digest(content),
         }
     }
+}
 
-    /// Whether this is the file's content.
-    pub fn names(&self, content: &[u8]) -> bool {
-        self.digest == digest(content)
+impl KeptName for CopyFileName {
+    fn digest(&self) -> &[u8; 32] {
+        &self.digest
+    }
+
+    fn write(&self, content: Bytes) -> CopyCall {
+        CopyCall::Write(*self, content)
+    }
+
+    fn read(&self) -> CopyCall {
+        CopyCall::Read(*self)
+    }
+
+    fn verify(&self) -> CopyCall {
+        CopyCall::Verify(*self)
     }
 }
 
@@ -197,6 +234,19 @@ pub enum CopyCall {
     VerifyShard(types::ShardKey),
     /// Refused if the disk has a file of a later epoch: that leader may need these files.
     Remove(CopyEpoch, Vec<CopyFileName>),
+    /// Answered with [`CopyAnswer::TrailParts`], for the first `most` files that begin with `prefix` and follow `after`.
+    ListTrails {
+        prefix: String,
+        after: String,
+        most: usize,
+    },
+    /// As [`Self::Write`].
+    WriteTrail(TrailPartName, Bytes),
+    /// As [`Self::Read`], or so many bytes from an offset, which the caller has to check.
+    ReadTrail(TrailPartName, Option<(u32, u32)>),
+    /// As [`Self::Verify`].
+    VerifyTrail(TrailPartName),
+    RemoveTrails(Vec<TrailPartName>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -206,6 +256,8 @@ pub enum CopyAnswer {
     /// In order. An earlier leader cannot decode it, and so never takes it for all files.
     FirstFiles(Vec<CopyFileName>),
     Content(Bytes),
+    /// In order, and whether further files follow.
+    TrailParts(Vec<TrailPartName>, bool),
 }
 
 /// Why a disk did not do what it was asked.

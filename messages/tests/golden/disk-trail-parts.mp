@@ -1,0 +1,1 @@
+ªTrailParts’‘Ùoaudit.server-1_trail-00000002.3.686561646572.4.d04b72a650ce0f8ce4963330a53ee2832733d2baeffff3c1d8e256cca096d120Ã
