@@ -11,8 +11,7 @@ use messages::disk_copy::{CURRENT_WITHIN_MS, CopyFileKind, CopyFileName};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use strongroom_tests::{Content, wait_until};
@@ -81,7 +80,7 @@ async fn the_data_disks_and_the_recovery_key_restore_everything() {
     let (authority, before) = (site.recovery()["authority"].clone(), site.names());
     let disks_before = site.serving();
     let lost_at = Instant::now();
-    site.lose_system_disks(&["a", "b", "c"]);
+    hall.lose_system_disks(&["a", "b", "c"]);
     let written = load.stop().await;
 
     if destroys {
@@ -379,18 +378,7 @@ impl<'h> Site<'h> {
     }
 
     fn begin_destruction(&self, bucket: &str) {
-        let [data, theirs] = ["a/metadata", "operator/second.pem"].map(|name| self.path(name));
-        let certificate = ["certificate", "--role", "operator", "--node", "9"];
-        let made = [&certificate[..], &["--data", &data, "--out", &theirs]].concat();
-        run_alone(&self.hall.program, &made);
-        let profile = fs::read_to_string(self.path("operator/profile.toml")).unwrap();
-        let second = self.path("operator/second.toml");
-        fs::write(&second, profile.replace("operator.pem", "second.pem")).unwrap();
-        let both_run = |words: &[&str]| {
-            self.hall.run(words);
-            let words = [words, &["--cluster", &second]].concat();
-            run_alone(&self.hall.program, &words);
-        };
+        let both_run = self.hall.second_operator("a");
         // A destruction waits for the reclaim delay.
         both_run(&["settings", "set", "reclaim_after_seconds", "5"]);
         let begin = ["destroy", "begin", "--reason", "ended", "--after", "0m"];
@@ -432,19 +420,9 @@ impl<'h> Site<'h> {
         names
     }
 
-    /// Kills all servers of these machines at once, and removes their folders.
-    fn lose_system_disks(&self, machines: &[&str]) {
-        let (folder, machines) = (self.hall.folder.display(), machines.join(" "));
-        // A process that has ended may stay as a zombie, without a command line.
-        self.hall.shell(&format!(
-            "cd {folder} && pids=$(for it in {machines}; do cat $it/*/pid; done) && kill -9 $pids && \
-             for pid in $pids; do while grep -qs . /proc/$pid/cmdline; do sleep 0.1; done; done && rm -r {machines}"
-        ));
-    }
-
     fn assert_reinstalled_machine_is_taken_back(&self) {
         let before = self.serving();
-        self.lose_system_disks(&["c"]);
+        self.hall.lose_system_disks(&["c"]);
         let minutes = (2 + self.patience.as_secs() / 60).to_string();
         let apply = ["deploy", "apply", &self.file, "--minutes", &minutes];
         // Its folders may only be unmounted.
@@ -590,10 +568,4 @@ impl<'h> Site<'h> {
             std::thread::sleep(POLL_INTERVAL);
         }
     }
-}
-
-/// Runs a command without the first operator's connection file.
-fn run_alone(program: &Path, arguments: &[&str]) {
-    let output = Command::new(program).args(arguments).output().unwrap();
-    assert!(output.status.success(), "{arguments:?}: {output:?}");
 }

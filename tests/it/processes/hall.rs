@@ -142,6 +142,39 @@ impl Hall {
         ip(&there);
     }
 
+    /// Kills all servers of these machines at once, and removes their folders.
+    pub(super) fn lose_system_disks(&self, machines: &[&str]) {
+        let (folder, machines) = (self.folder.display(), machines.join(" "));
+        // A process that has ended may stay as a zombie, without a command line.
+        self.shell(&format!(
+            "cd {folder} && pids=$(for it in {machines}; do cat $it/*/pid; done) && kill -9 $pids && \
+             for pid in $pids; do while grep -qs . /proc/$pid/cmdline; do sleep 0.1; done; done && rm -r {machines}"
+        ));
+    }
+
+    /// Makes a second operator on this machine. Returns what runs a command as both operators.
+    pub(super) fn second_operator(&self, machine: &str) -> impl Fn(&[&str]) {
+        let (program, folder) = (self.program.display(), self.folder.display());
+        self.shell(&format!(
+            "cd {folder} && {program} certificate --role operator --node 9 --data {machine}/metadata --out operator/second.pem && \
+             sed s/operator.pem/second.pem/ operator/profile.toml >operator/second.toml"
+        ));
+        let second = format!("{folder}/operator/second.toml");
+        move |words| {
+            self.run(words);
+            let mut command = Command::new("ip");
+            command
+                .args(["netns", "exec", &self.name])
+                .arg(&self.program);
+            let output = command
+                .args(words)
+                .args(["--cluster", &second])
+                .output()
+                .unwrap();
+            assert!(output.status.success(), "{words:?}: {output:?}");
+        }
+    }
+
     pub(super) fn is_whole(&self) -> bool {
         self.attempt(&["status"]).status.success()
     }

@@ -8,6 +8,7 @@ mod clock;
 mod commands;
 mod cut;
 mod damage;
+mod defaults;
 mod deployed;
 mod disaster;
 mod disk_classes;

@@ -75,7 +75,7 @@ async fn no_limit_is_in_the_way() {
     // A lost server has known every key, so a later destruction would take six hours.
     site.assert_reinstalled_machine_is_taken_back();
     site.await_current_copy();
-    site.lose_system_disks(&["a", "b", "c"]);
+    hall.lose_system_disks(&["a", "b", "c"]);
     hall.run(&site.restore(&["--minutes", "60"]));
 
     dataset(&["verify", &manifest, "--ca", &ca]);

@@ -112,12 +112,7 @@ fn lose_system_disk(hall: &Hall) {
     wait_until("the copy has everything", SOON, || {
         copied_until(hall) >= Some(now)
     });
-    // A process that has ended may stay as a zombie, without a command line.
-    shell(
-        hall,
-        "pids=$(cat a/*/pid) && kill -9 $pids && \
-         for pid in $pids; do while grep -qs . /proc/$pid/cmdline; do sleep 0.1; done; done && rm -r a",
-    );
+    hall.lose_system_disks(&["a"]);
 }
 
 fn shell(hall: &Hall, line: &str) {
