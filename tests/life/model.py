@@ -267,11 +267,11 @@ class Hall(Holdings):
     is_denied: bool = False
     # Until then, a change of access need not have reached the gateway.
     access_settles: float = 0
-    # When the last restore was released, on the monotonic clock.
-    released: float = 0
     people: People = field(default_factory=People)
     # Who has read which key of which bucket.
     readings: set[tuple[str, str, str]] = field(default_factory=set)
+    # A folder that goes back in time cuts its server's trail for good.
+    has_cut_trail: bool = False
     backups: dict[str, Backup] = field(default_factory=dict)
     recovery_keys: int = 1
     reclaims: bool = True

@@ -28,6 +28,8 @@ VOLUME_MIB = 1024
 NAMED_KEY = "payroll"
 # How long anything may take that works. It is generous, because the machine may be busy.
 PATIENCE = 120
+# The disks have the metadata and the audit records that are this old.
+COPIED_SECONDS = 10
 SHORT_WAITS = {
     "STRONGROOM_RECLAIM_AFTER_SECONDS": "2",
     "STRONGROOM_HEAL_AFTER_SECONDS": "10",
@@ -141,7 +143,9 @@ class Site:
 
     def describe(self) -> None:
         """Writes the file of `strongroom deploy`."""
-        lines = ['profile = "2+1"', "[settings]", "audit = true", "[commands]", 'shell = "sh -c"']
+        # Below level 11, the audit is not on by itself.
+        audited = ["[settings]", "audit = true"] if self.first_level else []
+        lines = ['profile = "2+1"', *audited, "[commands]", 'shell = "sh -c"']
         lines += ['user = ""', f'program = "{self.program}"']
         lines += [f'data = "{self.folder}/{{server}}/{{role}}"']
         for verb in ("start", "restart", "stop"):

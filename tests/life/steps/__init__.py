@@ -102,7 +102,7 @@ def last_step(life: Life) -> None:
     for name, hall in life.halls.items():
         upkeep.check(life, name)
         if hall.readings:
-            # A report is refused if a lost server has taken a part of the trail with it.
+            # A report is refused if a part of a trail was cut off, or lost with too many disks.
             with contextlib.suppress(Refused):
                 access.read_audit(life, name)
         for bucket in hall.buckets.values():

@@ -107,6 +107,13 @@ def audited(life: Life) -> list[str]:
     return [it for it in life.working() if life.halls[it].readings and not life.halls[it].troubles]
 
 
+def must_name_readers(life: Life, name: str) -> None:
+    """After a loss of metadata servers, the trails on the disks are intact and have each reader."""
+    if not life.halls[name].has_cut_trail:
+        life.must(name, life.sites[name].run("audit verify"), "`audit verify`")
+        read_audit(life, name)
+
+
 @step("access", 1, audited)
 def read_audit(life: Life, name: str) -> None:
     site, hall = life.sites[name], life.halls[name]

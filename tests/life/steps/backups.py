@@ -199,7 +199,6 @@ def reopen(life: Life, name: str) -> None:
     """What operators do once a restore has turned out well."""
     site = life.sites[name]
     life.must(name, site.run("metadata release"), "`metadata release`")
-    life.halls[name].released = time.monotonic()
     life.must(name, site.add_second_operator(200 + life.moment), "a second operator")
     add_other_site(life, name)
     if other(name) in life.halls:

@@ -9,14 +9,12 @@ from ..contents import SIZES
 from ..findings import Promise
 from ..ground import PROBES
 from ..life import Life
-from ..site import MACHINES, PATIENCE, Site, leave_free, restore_size, shell, until
+from ..site import COPIED_SECONDS, MACHINES, PATIENCE, Site, leave_free, restore_size, shell, until
+from .access import must_name_readers
 from .backups import is_at_rest, keys_and, must_restore, recovery_key, rehearse, reopen, restorable
 from .directories import check_listing, listed_rules
 from .faults import empty
 from .table import Refused, each, step
-
-# The copy on the disks has everything that is this old.
-COPIED_SECONDS = 10
 
 
 def disasters(life: Life) -> Iterator[tuple[str, str]]:
@@ -36,15 +34,13 @@ def recover_from_losing(life: Life, name: str, lost: str) -> None:
     site = life.sites[name]
     await_current_copy(life, name)
     line = f"deploy restore {name}/cluster.toml --minutes 2"
+    time.sleep(COPIED_SECONDS)
     if lost == "two-metadata-servers":
         line += f" --backup {name}/node3/metadata"
-        # While the copy lacks the release of the last restore, the operator is asked to choose.
-        time.sleep(max(0, life.halls[name].released + COPIED_SECONDS - time.monotonic()))
         site.service("kill", *(it for it in site.servers if "metadata" in it))
         for machine in MACHINES[:2]:
             empty(site.folder / machine / "metadata")
     else:
-        time.sleep(COPIED_SECONDS)
         lose_system_disks(site, lost)
     dry_run = life.must(name, site.run(f"{line} --dry-run"), "the dry run of a restore")
     answer = site.run(line)
@@ -130,11 +126,12 @@ def go_on(life: Life, name: str) -> None:
     hall = life.halls[name]
     for bucket in hall.buckets.values():
         bucket.approved_at_level, bucket.last_confirmed = None, None
-    hall.readings.clear()
     hall.folder_copies.clear()
     hall.past.add("restored from the disks")
     hall.is_recovering = True
     hall.people.restore(hall.people.rules)
+    # Before the judge reads again.
+    must_name_readers(life, name)
     check_listing(life, name)
     life.judge()
     reopen(life, name)

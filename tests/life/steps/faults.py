@@ -16,7 +16,7 @@ from pathlib import Path
 from ..findings import Promise
 from ..life import Life
 from ..model import Trouble
-from ..site import PATIENCE, Answer, leave_free, mount, restore_size, shell, until
+from ..site import COPIED_SECONDS, PATIENCE, Answer, leave_free, mount, restore_size, shell, until
 from .access import ending_sessions
 from .table import each, step
 
@@ -146,11 +146,13 @@ def lose_metadata_server(life: Life, name: str, server: str) -> None:
             life.must(name, site.run(f"server revoke {server}"), "revoking a lost server")
         deploy(life, name)
 
+    if hall.troubles:
+        # The disks may lack its last records.
+        hall.readings.clear()
     break_(life, name, f"{server} is lost", "metadata", replace)
+    time.sleep(COPIED_SECONDS if hall.readings else 0)
     site.service("kill", server)
     empty(site.folder / server)
-    # Its audit trail is gone, and so is its identity.
-    hall.readings.clear()
     hall.folder_copies.discard(server)
     must_tolerate(life, name)
 
@@ -317,6 +319,7 @@ def revert_folder(life: Life, name: str, folder: str) -> None:
     hall.folder_copies.clear()
     if "metadata" in folder:
         hall.readings.clear()
+        hall.has_cut_trail = True
         hall.past.add("a metadata server was started from an older folder")
 
 
