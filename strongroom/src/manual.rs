@@ -75,7 +75,7 @@ fn commands(path: &Path) -> Vec<Written> {
             }
             for words in in_line(&std::mem::take(&mut line)) {
                 // Containers have their options in the environment.
-                let in_container = part.starts_with("docker compose exec");
+                let in_container = part.contains("docker compose exec");
                 let is_partial = in_container || words.iter().any(|word| word.contains('…'));
                 found.push(Written {
                     place: place.clone(),

@@ -9,7 +9,7 @@ const HEAD: &str = "\
 
 This page is generated from the texts that `--help` prints.
 
-Exit codes: 0 done, 1 failed or refused, 2 wrong arguments. `status`, `jobs`, `bench`, `policy check`, `directory`, `server may-stop`, `unreadable` and `metadata rehearse` exit with 3 if they find something
+Exit codes: 0 done, 1 failed or refused, 2 wrong arguments. `status`, `deploy apply`, `deploy restore`, `jobs`, `bench`, `policy check`, `directory`, `server may-stop`, `unreadable` and `metadata rehearse` exit with 3 if they find something
 that needs you. A command that records the first of two operators' requests is done, and says that it waits.
 
 Every command that asks a cluster takes these options:
