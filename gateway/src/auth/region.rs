@@ -20,10 +20,11 @@ pub(crate) fn is_region(name: &str) -> bool {
 }
 
 /// Whether `location` is the region of this gateway. If no region is configured, the default region is also accepted.
-/// `EU` is an older name of `eu-west-1`.
+/// `EU` is an older name of `eu-west-1`. Version 2 of the AWS CLI names `aws-global` if it was given no region.
 pub(crate) fn is_here(region: &str, is_configured: bool, location: &str) -> bool {
     let location = match location {
         "EU" if region == "eu-west-1" => region,
+        "aws-global" => region,
         location => location,
     };
     location.is_empty() || location == region || (!is_configured && location == DEFAULT_REGION)
@@ -85,6 +86,8 @@ mod tests {
             ("us-east-1", false, "eu-1", false),
             ("eu-west-1", true, "EU", true),
             ("eu-1", true, "EU", false),
+            ("us-east-1", false, "aws-global", true),
+            ("eu-1", true, "aws-global", true),
         ] {
             assert_eq!(
                 is_here(region, is_configured, location),
