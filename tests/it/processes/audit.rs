@@ -448,6 +448,7 @@ async fn kills_lose_no_record_of_an_answered_read() {
             .collect();
         assert_eq!(missing, [] as [&String; 0], "of {}", answered.len());
 
+        let owner = cluster.credentials().unwrap();
         let follower = (cluster.leader().unwrap() + 1) % 3;
         let (lost, mut server) = cluster.metadata.remove(follower);
         server.kill().unwrap();
@@ -456,6 +457,12 @@ async fn kills_lose_no_record_of_an_answered_read() {
         assert!(
             code == Some(1) && text.contains(&gap) && text.contains("does not answer"),
             "{text}"
+        );
+        let owners = readers::report_with_key(&cluster, &owner, "corpus/small");
+        let errors = String::from_utf8_lossy(&owners.stderr);
+        assert!(
+            owners.status.code() == Some(1) && errors.contains(&gap),
+            "{errors}"
         );
         cluster
             .command(&["metadata", "remove", &lost.to_string()])

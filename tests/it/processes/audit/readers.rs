@@ -107,9 +107,23 @@ pub(super) async fn roles_hide_no_user(cluster: &Joined, client: &Client) {
     );
 }
 
+fn url(cluster: &Joined) -> String {
+    format!("http://{}", cluster.gateway.address("s3").unwrap())
+}
+
+/// Asks for the reads of an object, without a connection file.
+pub(super) fn report_with_key(cluster: &Joined, key: &Credentials, object: &str) -> Output {
+    let mut command = Command::new(place::program().unwrap());
+    command.args(["audit", "report", "--object", object, "--reads", "--json"]);
+    command.current_dir(cluster.folder("")).env_clear();
+    command.env("AWS_ENDPOINT_URL", url(cluster));
+    command.env("AWS_ACCESS_KEY_ID", &key.access_key);
+    command.env("AWS_SECRET_ACCESS_KEY", &key.secret_key);
+    command.output().unwrap()
+}
+
 /// The owner of a bucket gets its report with an access key, without readers above that key. Nobody else gets it.
 pub(super) async fn owners_get_their_report(cluster: &Joined) {
-    let url = format!("http://{}", cluster.gateway.address("s3").unwrap());
     let keys = [
         ("steward", "level 0"),
         ("steward", "level 2"),
@@ -118,25 +132,10 @@ pub(super) async fn owners_get_their_report(cluster: &Joined) {
     let [low, high, other] =
         block_in_place(|| keys.map(|(user, label)| cluster.credentials_of(user, label).unwrap()));
     let connector = Builder::new().build_http();
-    let above = support::client_at(url.clone(), connector, &high.access_key, &high.secret_key);
+    let above = support::client_at(url(cluster), connector, &high.access_key, &high.secret_key);
     let read = above.get_object().bucket(BUCKET).key("large").send();
     read.await.unwrap();
-    let ask = |key: &Credentials| -> Output {
-        let mut command = Command::new(place::program().unwrap());
-        command.args([
-            "audit",
-            "report",
-            "--object",
-            "corpus/large",
-            "--reads",
-            "--json",
-        ]);
-        command.current_dir(cluster.folder("")).env_clear();
-        command.env("AWS_ENDPOINT_URL", &url);
-        command.env("AWS_ACCESS_KEY_ID", &key.access_key);
-        command.env("AWS_SECRET_ACCESS_KEY", &key.secret_key);
-        block_in_place(|| command.output().unwrap())
-    };
+    let ask = |key| block_in_place(|| report_with_key(cluster, key, "corpus/large"));
     let rows = |key| -> Vec<Value> {
         let output = ask(key);
         assert!(output.status.success(), "{output:?}");

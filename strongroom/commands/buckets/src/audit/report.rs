@@ -15,7 +15,7 @@ use client::RemoteMetadata;
 use host::date::parse_moment;
 use host::stdout::{write_data, write_line};
 use messages::metadata::WallTime;
-use messages::trail::{AuditFilter, AuditRecord, AuditRow, GapRow, parse_time};
+use messages::trail::{AuditFilter, AuditRecord, AuditRow, GapCause, GapRow, parse_time};
 use metadata::raft::time::wall_now;
 use s3_endpoint::S3Endpoint;
 use types::lifecycle::DAY_MS;
@@ -68,6 +68,11 @@ pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
         eprintln!(
             "this report has only requests whose label your access key covers, and no commands of operators. The \
              servers have found them by their index"
+        );
+        let failures = [GapCause::NoAnswer, GapCause::Damaged].map(|cause| cause.to_string());
+        ensure!(
+            !gaps.iter().any(|gap| failures.contains(&gap.why)),
+            "a trail could not be read to its end, so the report may lack requests"
         );
         return Ok(());
     }
