@@ -66,13 +66,15 @@ fn verify(cluster: &Cluster, earlier: Option<&Path>, incremental: bool) -> Resul
     }
     let after = &earlier.verified;
     let trails = read_trails(cluster, &earlier.signed, Purpose::Verify { after })?;
-    for server in earlier.signed.keys() {
-        let has_left = |check: &TrailCheck| !check.is_member && !check.is_complete;
+    for (server, head) in &earlier.signed {
+        let has_left = |check: &TrailCheck| {
+            !check.is_member && !check.is_complete && check.removed + check.records < head.records
+        };
         let check = trails.checks.iter().find(|check| check.server == *server);
         if check.is_none_or(has_left) {
             eprintln!(
-                "strongroom: metadata server {} has left the cluster: its trail was not verified",
-                server.get()
+                "strongroom: metadata server {} has left the cluster: its trail does not reach the checkpoint",
+                server.number()
             );
         }
     }
