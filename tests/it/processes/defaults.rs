@@ -62,7 +62,8 @@ async fn outlive_system_disks(hall: &Hall, meanwhile: fn(&Hall)) -> Client {
     tokio::time::sleep(Duration::from_millis(CURRENT_WITHIN_MS)).await;
     hall.lose_system_disks(&MACHINES.map(|(name, _)| name));
     hall.run(&["deploy", "restore", &file]);
-    hall.run(&["audit", "verify"]);
+    let verified = hall.run(&["audit", "verify"]);
+    assert!(!verified.contains("was off"), "{verified}");
     for (user, bucket) in [("ada", "corpus"), ("ada", "doomed"), ("bob", "later")] {
         assert_has_read(hall, user, bucket);
     }

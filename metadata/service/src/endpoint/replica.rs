@@ -22,6 +22,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use types::{ClusterId, HostAddress, NodeId};
 
+/// A restore leaves this file in the folder of the trail: the server has a log, but has answered no request yet.
+pub const NEVER_STARTED: &str = "never-started";
+
+/// Whether the server may have answered requests. Only its first start can say no.
+async fn has_run(log: &dyn DiskIo, audit: &dyn DiskIo) -> io::Result<bool> {
+    match audit.remove(NEVER_STARTED).await {
+        Ok(()) => audit.sync_folder().await.map(|()| false),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            metadata_raft::log_exists(log).await
+        }
+        Err(error) => Err(error),
+    }
+}
+
 /// Settings of a replica.
 #[derive(Clone)]
 pub struct ReplicaConfig {
@@ -109,11 +123,10 @@ impl Replica {
         let provider = Arc::clone(&config.provider);
         let trail = match audit {
             Some(disk) => {
+                let has_run = has_run(&*log, &*disk).await.map_err(ReplicaError::Disk)?;
                 let (storage, size) = (config.secrets.storage.clone(), config.raft.log_file);
                 let opened = AuditTrail::open(disk, provider, storage, size).await;
                 let opened = opened.map_err(ReplicaError::Trail)?;
-                let has_run = metadata_raft::log_exists(&*log).await;
-                let has_run = has_run.map_err(ReplicaError::Disk)?;
                 Some((opened.timer(), CallAudit::new(opened, node, has_run)))
             }
             None => None,

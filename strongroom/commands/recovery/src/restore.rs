@@ -16,6 +16,7 @@ use host::files::{self, FileAccess};
 use host::stdout::write_line;
 use messages::admin::ServerRole;
 use metadata::raft::Restore;
+use metadata::replica::NEVER_STARTED;
 use metadata::server_secrets::ServerSecrets;
 use metadata::{ArchivedGroupTable, RestoredServer};
 use root_key::write_server_secrets;
@@ -102,6 +103,8 @@ async fn restore(options: &Options) -> Result<()> {
         },
     )?;
     files::write(&home.begun_marker(), b"", FileAccess::Public)?;
+    files::make_folder(&home.audit())?;
+    files::write(&home.audit().join(NEVER_STARTED), b"", FileAccess::Public)?;
     let is_audited = access.audit || settings.keys.audit == Some(true);
     let next = first.write_operator_files(settings.install(&home)?)?;
     write_line(&next.join("\n"))?;
