@@ -45,6 +45,27 @@ impl Registrar {
         server.audit.sync().await?;
         Ok(true)
     }
+
+    /// The same in a cluster that has data, once its disks can keep the trails.
+    pub(crate) async fn audit_by_default(&self) -> Result<(), Failure> {
+        let core = &self.server().core;
+        let is_decided = core.settings.cluster().get(Setting::AUDIT).is_some()
+            || core.settings.file.get(Setting::AUDIT) == Some(SettingValue::Flag(false));
+        let Some(trails) = self.trails.get().filter(|_| !is_decided) else {
+            return Ok(());
+        };
+        if core
+            .has_reached_level(feature_level::TRAILS_ON_DISKS)
+            .await?
+            && trails.can_be_kept().await?
+            && self.turn_on_audit().await?
+        {
+            let text = "the audit is on, because the data disks now keep its trails";
+            tracing::warn!("{text}");
+            core.record_event(EventKind::Action, text).await;
+        }
+        Ok(())
+    }
 }
 
 /// For a cluster that was upgraded or restored. `init` and `dev` do not wait for it.
@@ -52,22 +73,6 @@ pub(super) struct AuditDefault;
 
 impl Job<Registrar> for AuditDefault {
     async fn step(&mut self, registrar: &Arc<Registrar>, _: &Turn) -> Result<Outcome, Failure> {
-        let core = &registrar.server().core;
-        let is_decided = core.settings.cluster().get(Setting::AUDIT).is_some()
-            || core.settings.file.get(Setting::AUDIT) == Some(SettingValue::Flag(false));
-        let Some(trails) = registrar.trails.get().filter(|_| !is_decided) else {
-            return Ok(Outcome::Idle);
-        };
-        if core
-            .has_reached_level(feature_level::TRAILS_ON_DISKS)
-            .await?
-            && trails.can_be_kept().await?
-            && registrar.turn_on_audit().await?
-        {
-            let text = "the audit is on, because the data disks now keep its trails";
-            tracing::warn!("{text}");
-            core.record_event(EventKind::Action, text).await;
-        }
-        Ok(Outcome::Idle)
+        registrar.audit_by_default().await.map(|()| Outcome::Idle)
     }
 }

@@ -236,6 +236,9 @@ impl Registrar {
             if let Err(error) = self.server().fleet.complete_groups().await {
                 tracing::warn!(%error, "no groups were laid out for when a server is offline: create groups again");
             }
+            if let Err(error) = self.audit_by_default().await {
+                tracing::warn!(?error, "the audit is not on yet; a job tries again");
+            }
         }
         Ok(levels)
     }
