@@ -212,7 +212,7 @@ fn readers_come_and_go() {
     reader_first.machines.rotate_right(1);
     let made = commands(&plan(&reader_first, None));
     assert!(made[0].starts_with("one: ") && made[0].contains(" init "));
-    assert_eq!(made[5], "metadata add NUMBER --reader");
+    assert_eq!(made[6], "metadata add NUMBER --reader");
 
     let (mut state, node) = (present(), NodeId::new(9));
     state.servers.push(KnownServer {
