@@ -7,7 +7,6 @@
 
 use super::compact::CompactFile;
 use super::files::{file_name, file_number};
-use super::tail::PieceName;
 use bytes::Bytes;
 use disk::{Buffer, File, IoFuture};
 use futures::FutureExt;
@@ -330,4 +329,33 @@ impl File for StoredFile {
 
 fn read_only() -> IoFuture<()> {
     std::future::ready(Err(io::ErrorKind::ReadOnlyFilesystem.into())).boxed()
+}
+
+/// Which records of which file a piece has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct PieceName {
+    pub(super) file: u32,
+    /// How many records the trail had before the piece, and after it.
+    pub(super) first: u64,
+    pub(super) end: u64,
+}
+
+impl PieceName {
+    pub(super) const PREFIX: &str = "tail-";
+
+    pub(super) fn parse(name: &str) -> Option<Self> {
+        let mut numbers = name.strip_prefix(Self::PREFIX)?.split('-');
+        let mut next = || u64::from_str_radix(numbers.next()?, 16).ok();
+        let (file, first, end) = (next()?.try_into().ok()?, next()?, next()?);
+        Some(Self { file, first, end }).filter(|parsed| parsed.text() == name)
+    }
+
+    pub(super) fn in_folder_of(self, stored: &StoredTrail) -> String {
+        stored.folder() + &self.text()
+    }
+
+    fn text(self) -> String {
+        let Self { file, first, end } = self;
+        format!("{}{file:08x}-{first:016x}-{end:016x}", Self::PREFIX)
+    }
 }

@@ -9,6 +9,7 @@
 
 use super::chain::TrailFrame;
 use super::files::{TrailFile, file_numbers, intact, push_frame};
+use super::store::PieceName;
 use super::{AuditTrail, Replicas, StoredTrail, TrailDisks};
 use bytes::Bytes;
 use messages::trail::TrailHead;
@@ -20,15 +21,6 @@ use std::io;
 const SETTLED_BYTES: usize = if cfg!(test) { 1500 } else { 128 << 10 };
 /// A piece ends with the frame that takes it beyond this length.
 const PIECE_BYTES: usize = 4 << 20;
-
-/// Which records of which file a piece has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct PieceName {
-    pub(super) file: u32,
-    /// How many records the trail had before the piece, and after it.
-    pub(super) first: u64,
-    pub(super) end: u64,
-}
 
 /// How far the frames are copied.
 #[derive(Default)]
@@ -168,25 +160,5 @@ impl TailCopy {
     fn begin_file(&mut self, number: u32) {
         self.end_piece();
         (self.file, self.records, self.next) = (number, None, None);
-    }
-}
-
-impl PieceName {
-    pub(super) const PREFIX: &str = "tail-";
-
-    pub(super) fn parse(name: &str) -> Option<Self> {
-        let mut numbers = name.strip_prefix(Self::PREFIX)?.split('-');
-        let mut next = || u64::from_str_radix(numbers.next()?, 16).ok();
-        let (file, first, end) = (next()?.try_into().ok()?, next()?, next()?);
-        Some(Self { file, first, end }).filter(|parsed| parsed.text() == name)
-    }
-
-    pub(super) fn in_folder_of(self, stored: &StoredTrail) -> String {
-        stored.folder() + &self.text()
-    }
-
-    fn text(self) -> String {
-        let Self { file, first, end } = self;
-        format!("{}{file:08x}-{first:016x}-{end:016x}", Self::PREFIX)
     }
 }
