@@ -23,14 +23,26 @@ mod stalls;
 
 use crate::support;
 use case::{Case, Target, Verdict};
+use messages::disk_copy::TrailPartName;
+use std::fs;
 use std::time::Duration;
 use strongroom_tests::process::Vitals;
-use strongroom_tests::{Cluster, wait_until};
+use strongroom_tests::{Cluster, Shape, wait_until};
 
 /// With fewer cases, a table would be missing.
 const LEAST: usize = 150;
 /// How much the memory of the server may grow. It is less than some of these requests announce.
 const MEMORY: u64 = 192 << 20;
+
+/// Measures the server once its audit has connected to the disks.
+fn vitals_at_rest(cluster: &Cluster) -> Vitals {
+    wait_until("a disk has the trail", Duration::from_secs(60), || {
+        let files = (0..Shape::default().disks).map(|disk| fs::read_dir(cluster.disk(disk)));
+        let mut names = files.flatten().flatten().flatten().map(|it| it.file_name());
+        names.any(|name| name.to_string_lossy().parse::<TrailPartName>().is_ok())
+    });
+    Vitals::of(cluster.pid()).expect("it runs")
+}
 
 /// Malicious requests get the right error and have no effect.
 /// Method: send each case on a new connection. Then check the listing, the server's memory, descriptors and log, and a
@@ -65,7 +77,7 @@ async fn hostile_requests_are_refused_and_leave_nothing() {
     .flatten()
     .collect();
     assert!(cases.len() >= LEAST, "{} cases", cases.len());
-    let before = Vitals::of(pid).expect("it runs");
+    let before = vitals_at_rest(&cluster);
     let mut wrong = Vec::new();
     for case in &cases {
         if let Verdict::Wrong(what) = case.run(&target).await {

@@ -78,7 +78,7 @@ async fn stalled_clients_are_disconnected() {
     put.expect("the upload is accepted");
     let upload = super::begin_upload(&target).await;
     let pid = cluster.pid();
-    let before = Vitals::of(pid).expect("it runs");
+    let before = super::vitals_at_rest(&cluster);
 
     let began = Instant::now();
     let mut stopped = Vec::new();
