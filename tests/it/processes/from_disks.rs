@@ -500,8 +500,15 @@ impl<'h> Site<'h> {
             "{refused}"
         );
         assert!(!self.hall.folder.join("a").exists());
-        let accepted = (self.hall).run(&self.restore(&["--accept-older", "--dry-run"]));
-        assert!(accepted.contains("of the copy on 5 disks"), "{accepted}");
+        let accepted = (self.hall).attempt(&self.restore(&["--accept-older", "--dry-run"]));
+        let printed = String::from_utf8_lossy(&accepted.stdout);
+        assert!(printed.contains("of the copy on 5 disks"), "{accepted:?}");
+        // Whether an object has shards on all three disks is up to chance.
+        let lacks_objects = printed.contains("could NOT be read");
+        assert_eq!(
+            accepted.status.code(),
+            Some(if lacks_objects { 3 } else { 0 })
+        );
 
         for file in added {
             fs::remove_file(file).unwrap();
