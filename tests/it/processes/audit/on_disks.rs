@@ -212,8 +212,9 @@ async fn full_disks_stop_no_read_and_lose_no_record() {
         await_copy(&cluster);
         let (code, text) = verify(&cluster);
         assert_eq!(code, Some(0), "{text}");
-        for server in &mut cluster.storage {
+        for (server, mount) in cluster.storage.iter_mut().zip(mounts) {
             server.kill().unwrap();
+            mount.unmount().unwrap();
         }
     });
 }
