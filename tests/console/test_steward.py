@@ -77,6 +77,8 @@ def take_in(desk, steward):
     sums = "The supplier\u2019s checksums"
     steward.fill({sums: "january.sums", "Data set": "coastline", "Card": "hostile.md"})
     steward.press("Import")
+    expect(steward.page.get_by_role("dialog")).to_contain_text(f"your key: {LABEL}")
+    steward.press("Make it and import")
     steward.sees("v1 was not named", "notes.txt", "different", f"your key: {LABEL}")
     steward.look("findings")
     notes.write_bytes(right)
@@ -245,16 +247,17 @@ def take_down(desk, steward):
 
 
 def test_an_import_outlives_its_tab_and_goes_on_after_a_kill(desk, context):
-    def begin():
+    def begin(*answers):
         steward = Mouse(desk, context, "steward")
         steward.go("Take in a delivery")
         steward.fill({"Folder": "january", "Data set": "coastline"})
-        steward.press("Import")
+        for button in ("Import", *answers):
+            steward.press(button)
         steward.sees("Importing into")
         return steward
 
     desk.run("share set --user steward --bytes 1MiB")
-    steward = begin()
+    steward = begin("Make it and import")
     assert until(
         lambda: desk.s3("steward").call("list_objects_v2", 0, **BUCKET).fields.get("KeyCount")
     )
@@ -270,7 +273,7 @@ def test_an_import_outlives_its_tab_and_goes_on_after_a_kill(desk, context):
 
 
 def test_a_share_is_for_one_person_and_ends_with_their_access(desk, context):
-    desk.run("dataset import january s3://coastline --tag v1", "steward")
+    desk.run("dataset import january s3://coastline --tag v1 --create", "steward")
     Path("iam.json").write_text(policy({"Effect": "Allow", "Action": "iam:*", "Resource": "*"}))
     desk.run("user policy set steward iam iam.json")
     iam, role = desk.s3("steward", "iam"), {"RoleName": provider.ROLE}

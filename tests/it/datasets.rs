@@ -74,7 +74,10 @@ async fn a_version_keeps_its_bytes(reach: Reach) {
         checked.expect("the version has it");
     }
     let fork = format!("{bucket}-fork");
-    let forked = dataset(&reach, &["fork", &url, "v1", &format!("s3://{fork}")]);
+    let forked = dataset(
+        &reach,
+        &["fork", &url, "v1", &format!("s3://{fork}"), "--create"],
+    );
     assert!(forked.status.success(), "{forked:?}");
     for length in lengths {
         let content = Content::new(length, length);

@@ -226,6 +226,10 @@ class Site:
             raise Inconclusive(f"an earlier try of `{line}` may have had its effect")
         return answer
 
+    def option(self, command: str, option: str) -> str:
+        """An option to append, or nothing if the program is a release that lacks it."""
+        return f" {option}" if option.split()[0] in self.ask(f"{command} --help").out else ""
+
     def both(self, line: str) -> Answer:
         """Two operators run a command."""
         first = self.run(line)

@@ -48,7 +48,7 @@ class Hall(Site):
 
     def imported(self, folder):
         bucket = f"corpus{next(_numbers)}"
-        self.must(f"dataset import {folder} s3://{bucket} --tag v1")
+        self.must(f"dataset import {folder} s3://{bucket} --tag v1 --create")
         return bucket
 
     def reader_of(self, bucket, denied="nothing"):

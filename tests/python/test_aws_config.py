@@ -140,7 +140,7 @@ def test_a_role_is_assumed_at_the_cluster(bucket: str, home: Home) -> None:
     )
     (home.folder / "in").mkdir()
     home.write("in/file", "text")
-    home.run(f"dataset import in {bucket}-role --tag v1")
+    home.run(f"dataset import in {bucket}-role --tag v1 --create")
     # The role owns the bucket, and its user does not.
     home.run(f"dataset ls {bucket}-role", code=1, AWS_PROFILE="user")
     said = home.run(f"dataset ls {bucket}-role", code=1, AWS_PROFILE="stranger")

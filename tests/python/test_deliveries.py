@@ -60,7 +60,9 @@ def test_only_a_whole_bag_gets_a_version(
     if place == "bucket":
         for name, body in (files | {"a-note": b"", "data/sub/": b""}).items():
             s3.put_object(Bucket=bucket, Key=f"in/{name}", Body=body)
-    summary, findings = run_import(source, target, "--tag", "v1", code=int(bool(expected)))
+    summary, findings = run_import(
+        source, target, "--tag", "v1", "--create", code=int(bool(expected))
+    )
     assert (findings, summary["named"] is None) == (expected, bool(expected))
     if not expected:
         manifest = f"manifest-sha256.txt (SHA-256 {sha256(files['manifest-sha256.txt'])})"

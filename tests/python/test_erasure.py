@@ -124,7 +124,7 @@ def prepare_objects(a, b):
     (a.desk / "delivery").mkdir()
     for name, body in {"record": RECORD, "other": b"stays"}.items():
         (a.desk / "delivery" / name).write_bytes(body)
-    a.run("strongroom dataset import delivery s3://people --tag v1")
+    a.run("strongroom dataset import delivery s3://people --tag v1 --create")
     a.both("strongroom site approve hall-b people --replicate")
     replicate(a, b, "people")
     fill(a, "team", {"input.csv": b"january"})
@@ -160,7 +160,7 @@ def while_it_waits(a, b):
     replicate(a, b, "brief")
     wait_until(lambda: len(a.json("strongroom dataset ls s3://brief")) == 1)
     put(a, "people/record", b"corrected")
-    a.run("strongroom dataset fork s3://people v1 s3://fork")
+    a.run("strongroom dataset fork s3://people v1 s3://fork --create")
     a.s3.copy_object(Bucket="team", Key="of-the-fork", CopySource="fork/record")
     upload = {"Bucket": "team", "Key": "parts"}
     upload["UploadId"] = a.s3.create_multipart_upload(**upload)["UploadId"]
@@ -330,7 +330,7 @@ def test_an_export_that_is_repeated_replaces_the_one_with_the_record(erased):
     assert f"removed media/stick/{old.name}" in a.run(
         "strongroom dataset export s3://twice v2 /media/stick --to hall-b"
     )
-    b.run("strongroom dataset import /media/stick s3://twice --receipt receipt.json")
+    b.run("strongroom dataset import /media/stick s3://twice --create --receipt receipt.json")
     assert refusal(read, hall=b, path="twice--v2/key") == "ObjectErased"
     a.run("strongroom dataset confirm s3://twice receipt.json")
     assert receipt(a)[1]["twice/key"]["sites"] == [{"site": "hall-b", "answer": "not_held"}]

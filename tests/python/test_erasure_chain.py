@@ -49,7 +49,7 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
 
         def confirm(here, there, version, code=0):
             medium = f"{there.name}-{version}"
-            there.run(f"strongroom dataset import {medium} s3://corpus --receipt got.json", code)
+            there.run(f"strongroom dataset import {medium} s3://corpus --create --receipt got.json", code)
             here.run("strongroom dataset confirm s3://corpus got.json")
 
         def publish(version):
@@ -65,7 +65,7 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
 
         fill(a, "corpus", {"forked": b"1", "onward": b"2", "stays": b"3"})
         publish("v1")
-        b.run("strongroom dataset fork s3://corpus v1 s3://work")
+        b.run("strongroom dataset fork s3://corpus v1 s3://work --create")
         b.s3.get_object(Bucket="work", Key="forked")["Body"].read()
         report = "strongroom audit report --reads"
         assert "work/forked" in b.run(f"{report} --object corpus/forked")

@@ -49,7 +49,7 @@ def test_a_delivery_becomes_a_proven_version(s3, bucket, tmp_path):
     files["SUMS"] = (folder / "SUMS").read_bytes()
     (tmp_path / "card.md").write_text("# Corpus\r\nLicence: CC0\r\n", encoding="utf-16")
     words = [folder, f"s3://{bucket}", "--checksums", folder / "SUMS", "--tag", "v1"]
-    words += ["--card", tmp_path / "card.md"]
+    words += ["--card", tmp_path / "card.md", "--create"]
 
     summary, _ = run_import(*words, "--dry-run")
     assert summary["sent_bytes"] == sum(map(len, files.values()))
@@ -309,7 +309,7 @@ def test_a_fork_keeps_card_and_checksums_and_names_its_source(bucket, tmp_path):
     (tmp_path / "card.json").write_text('{"@context": "https://schema.org/"}')
     folder = write(tmp_path / "in", {"large": LARGE})
     summary, _ = run_import(folder, bucket, "--tag", "v1", "--card", tmp_path / "card.json")
-    dataset("fork", bucket, "v1", f"{bucket}-fork", "--tag", "v1")
+    dataset("fork", bucket, "v1", f"{bucket}-fork", "--tag", "v1", "--create")
     start, listed, *_ = manifest(f"{bucket}-fork", "v1", tmp_path)[1]
     assert summary["identity"] in start["description"]["source"]
     assert "@context" in start["description"]["card"]

@@ -62,5 +62,5 @@ def test_groups_in_further_folders_count(halls: tuple[Hall, Hall]) -> None:
         command = [a.program, "dataset", "check", path, "--json"]
         found = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
         assert written <= found["bytes"] < 2 * written
-    b.run("strongroom dataset import large s3://corpus")
+    b.run("strongroom dataset import large s3://corpus --create")
     assert b.state("corpus--v1") == a.state("corpus--v1")

@@ -133,7 +133,7 @@ def test_the_file_starts_restarts_and_removes_replication(sites: tuple[Site, Hal
     near.both("strongroom site add hall-b hall-b.json --label 0=0")
     far.both("strongroom site add hall-a hall-a.json --label 0=0")
     assert "no bucket is approved" in near.run(plan)
-    near.run("mkdir empty && strongroom dataset import empty corpus")
+    near.run("mkdir empty && strongroom dataset import empty corpus --create")
     near.both("strongroom site approve hall-b corpus --replicate")
     near.run(apply)
     delivers("first")

@@ -20,7 +20,7 @@ def deliver(hall, files):
     (hall.desk / "delivery").mkdir()
     for name, body in files.items():
         (hall.desk / "delivery" / name).write_bytes(body)
-    hall.run("strongroom dataset import delivery s3://corpus --tag v1")
+    hall.run("strongroom dataset import delivery s3://corpus --tag v1 --create")
 
 
 def deletions(hall, key):
@@ -40,7 +40,7 @@ def test_one_receipt_gives_the_outcome_of_each_line(halls):
     for number in "12":
         files[f"{number}.tar"] = shard({"a.jpg": RECORD, accent: RECORD, "b.jpg": number.encode()})
     deliver(a, files)
-    a.run("strongroom dataset fork s3://corpus v1 s3://work")
+    a.run("strongroom dataset fork s3://corpus v1 s3://work --create")
     a.s3.copy_object(Bucket="work", Key="renamed", CopySource="corpus/plain")
     put(a, "corpus/again", b"twice")
     a.s3.create_bucket(Bucket="worm", ObjectLockEnabledForBucket=True)

@@ -49,7 +49,7 @@ def export(hall, bucket, version, name, options=""):
 def carry(a, b, bucket, version, options=""):
     name = f"{bucket}-{version}"
     written = export(a, bucket, version, name, options)
-    b.run(f"strongroom dataset import /media/{name} s3://{bucket} --receipt receipt.json")
+    b.run(f"strongroom dataset import /media/{name} s3://{bucket} --create --receipt receipt.json")
     a.run(f"strongroom dataset confirm s3://{bucket} receipt.json")
     return written
 
@@ -138,7 +138,7 @@ def test_lost_packs_are_named_and_sent_again(halls):
     for file in sorted(medium(a, "first").glob("*/00000000.*"))[:3]:
         file.unlink()
     assert "--packs 0\n" in a.run("strongroom dataset check /media/first /media/second", code=1)
-    importing = "strongroom dataset import /media/{} s3://lost --spool spool"
+    importing = "strongroom dataset import /media/{} s3://lost --spool spool --create"
     assert "--packs 0." in b.run(importing.format("second"), code=1)
     export(a, "lost", "v1", "again", "--packs 0")
     b.run(importing.format("again"))
@@ -191,7 +191,7 @@ def test_a_difference_is_small_and_needs_its_base(halls):
     a.run("strongroom dataset tag s3://small v2")
     whole = export(a, "small", "v1", "whole")
     assert export(a, "small", "v2", "difference", "--since v1") < 0.011 * whole
-    importing = "strongroom dataset import /media/{} s3://{}"
+    importing = "strongroom dataset import /media/{} s3://{} --create"
     assert "import that first" in b.run(importing.format("difference", "small"), code=1)
     b.run(importing.format("whole", "small"))
     b.run(importing.format("difference", "small"))
@@ -265,7 +265,7 @@ def test_locks_and_named_keys_travel_and_a_clients_key_does_not(halls):
     a.s3.put_object(Bucket="kept", Key="named", Body=b"2", **named)
     a.run("strongroom dataset tag s3://kept v1")
     export(a, "kept", "v1", "one")
-    importing = "strongroom dataset import /media/one s3://kept"
+    importing = "strongroom dataset import /media/one s3://kept --create"
     assert "named key" in b.run(importing, code=1)
     b.run("strongroom kms-key add wages")
     default = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "wages"}

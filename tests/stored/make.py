@@ -330,6 +330,7 @@ def data_sets(contents: Contents):
     if contents.level >= 8:
         s3.delete_object(Bucket="corpus", Key="erased")
     cluster.run("dataset", "tag", "s3://corpus", "v2", user="ada")
+    s3.create_bucket(Bucket="fork")
     cluster.run("dataset", "fork", "s3://corpus", "v2", "s3://fork", user="ada")
     contents.has("fork", "stays", first["stays"])
     contents.read("get_object_tagging", Bucket="corpus--v1", Key="deleted")
@@ -554,12 +555,14 @@ def transfers(contents: Contents):
         there("dataset", "tag", "s3://mirror", version)
         there("dataset", "export", "s3://mirror", version, medium, "--to", "stored", *since)
     receipt = ["--receipt", cluster.scratch / "receipt.json"]
+    cluster.client("ada").create_bucket(Bucket="mirror")
     cluster.run("dataset", "import", first, "s3://mirror", *receipt, user="ada")
     contents.has("mirror--v1", "v1", content("v1", CODED))
     contents.facts["media"] = sent
 
     own.mkdir()
     cluster.run("dataset", "export", "s3://corpus", "v2", own, "--to", "other", user="ada")
+    s3.create_bucket(Bucket="corpus")
     there("dataset", "import", own, "s3://corpus", "--receipt", "kept/transfer-receipt.json")
     if contents.level >= 9:
         replication(contents, there)

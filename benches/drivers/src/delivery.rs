@@ -55,7 +55,7 @@ impl Delivery {
     pub(crate) fn import(&self, program: &Path, target: &str) -> Command {
         let mut import = Command::new(program);
         import.args(["dataset", "import", "files", target, "--checksums", "sums"]);
-        import.current_dir(&self.0);
+        import.arg("--create").current_dir(&self.0);
         import
     }
 }

@@ -92,7 +92,7 @@ fn carry(report: &mut Report, from: &Hall, to: &Hall, version: &[&str]) -> Resul
     to.run(
         to.dataset(&["import"])
             .arg(&medium)
-            .args([BUCKET, "--receipt"])
+            .args([BUCKET, "--create", "--receipt"])
             .arg(&receipt),
     )?;
     let seconds = began.elapsed().as_secs_f64();

@@ -95,7 +95,7 @@ def add_file(corpus: Path, bucket: str, number: int) -> None:
 
 
 def import_folder(folder: str, bucket: str, version: str) -> None:
-    command = ["dataset", "import", folder, f"s3://{bucket}", "--tag", version]
+    command = ["dataset", "import", folder, f"s3://{bucket}", "--tag", version, "--create"]
     subprocess.run([os.environ["STRONGROOM_BIN"], *command], check=True)
 
 

@@ -1,6 +1,7 @@
 //! `strongroom dataset fork`.
 
 use super::description::{self, Description};
+use super::new_bucket::CreateOption;
 use anyhow::{Context, Result, ensure};
 use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
@@ -19,7 +20,7 @@ struct Copied {
 pub(super) fn fork(
     client: &S3Client,
     (source, version): (&Location, &str),
-    (target, tag): (&Location, Option<&str>),
+    (target, create, tag): (&Location, &CreateOption, Option<&str>),
     as_json: bool,
 ) -> Result<()> {
     let (from, to) = (source.whole_bucket()?, target.whole_bucket()?);
@@ -34,7 +35,9 @@ pub(super) fn fork(
         }
         None => None,
     };
-    target.create(client)?;
+    if let Some(new) = create.decide(client, target, false)? {
+        new.make(client)?;
+    }
     let (mut objects, mut after) = (0, String::new());
     loop {
         let query = [

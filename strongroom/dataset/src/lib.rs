@@ -29,6 +29,7 @@ mod import;
 mod listed_sum;
 mod manifest;
 mod matching;
+mod new_bucket;
 mod pace;
 mod redact;
 mod source;
@@ -47,6 +48,7 @@ use cli::output::display::{size, table};
 use cli::output::json_text::{write_done, write_json};
 use description::{CardOption, Description};
 use host::stdout::write_line;
+use new_bucket::CreateOption;
 use reqwest::Method;
 use serde::Deserialize;
 use serde::Serialize;
@@ -170,8 +172,10 @@ enum Action {
         source: Location,
         /// The version, such as v3
         version: String,
-        /// The bucket for the copies, such as s3://fork; it is made if it does not exist
+        /// The bucket for the copies, such as s3://fork
         target: Location,
+        #[command(flatten)]
+        create: CreateOption,
         /// Name this version of the copy, such as v1, with the original as its source
         #[arg(long, value_name = "VERSION")]
         tag: Option<String>,
@@ -306,11 +310,12 @@ pub fn run(options: Options) -> Result<()> {
             source,
             version,
             target,
+            create,
             tag,
         } => fork::fork(
             &client,
             (&source, &version),
-            (&target, tag.as_deref()),
+            (&target, &create, tag.as_deref()),
             options.json,
         ),
         Action::Import(import) => import::run(&client, &import, options.json),

@@ -28,6 +28,10 @@ pub fn captured<T>(sink: Sink, work: impl FnOnce() -> T) -> T {
     done
 }
 
+pub(crate) fn is_captured() -> bool {
+    SINK.with_borrow(Option::is_some)
+}
+
 /// `None`: nobody captures it.
 pub fn offer(output: Output<'_>) -> Option<io::Result<()>> {
     let taken = SINK.try_with(|sink| sink.borrow_mut().as_mut().map(|sink| sink(output)));

@@ -12,6 +12,7 @@
 //!               typed_secret.rs          secrets on paper
 //! the network   listen_address.rs, server_addresses.rs, metadata_connection.rs
 //! for people    terminal.rs, stdout.rs   output that cannot steer a terminal
+//!               question.rs              yes or no, at a terminal
 //!               date.rs, duration.rs, size.rs
 //! ```
 
@@ -32,6 +33,7 @@ pub mod listen_address;
 pub mod metadata_connection;
 pub mod pem_files;
 pub mod process_end;
+pub mod question;
 pub mod runtime;
 pub mod server_addresses;
 pub mod server_folder;

@@ -31,7 +31,7 @@ fn an_import_leaves_a_hung_gateway() {
     let key = cluster.credentials().unwrap();
     let mut import = Command::new(program().unwrap());
     import.args(["dataset", "import"]).arg(&folder);
-    import.args(["s3://delivery", "--bandwidth", "6MiB", "--json"]);
+    import.args(["s3://delivery", "--create", "--bandwidth", "6MiB", "--json"]);
     import.env_clear().envs([
         ("STRONGROOM_ENDPOINTS", urls.join(",")),
         ("AWS_ENDPOINT_URL", urls[0].clone()),

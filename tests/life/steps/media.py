@@ -63,6 +63,7 @@ def import_medium(life: Life, folder: str, how: str) -> None:
     life.open(far)
     level = (counterpart(life, source) or source).level
     line = f"dataset import {medium.folder} {source.url} --receipt receipt.json --json"
+    line += life.sites[far].option("dataset import", "--create")
     answer = life.sites[far].run(line, level=level)
     mirror = receive(life, source, State(medium.dataset.moment, medium.objects), answer)
     number = int(accepted(answer).json()["named"].rsplit("--v")[-1])
@@ -91,5 +92,6 @@ def replace_site_key(life: Life, name: str) -> None:
     for medium in [key for key, it in life.media.items() if it.source.site != name]:
         old = life.media.pop(medium)
         level = (counterpart(life, old.source) or old.source).level
-        if site.run(f"dataset import {old.folder} {old.source.url}", level=level).ok:
+        line = f"dataset import {old.folder} {old.source.url}"
+        if site.run(line + site.option("dataset import", "--create"), level=level).ok:
             life.end(Promise.CLOSED, "old media do not open", f"{medium} is imported", name)

@@ -125,7 +125,7 @@ impl Dlio {
             import
                 .args(["dataset", "import", "--keep-empty-folders", "--tag=v1"])
                 .arg(&data)
-                .arg("bench");
+                .args(["bench", "--create"]);
             run::run_quietly(server.give_key(&mut import)?)?;
             stores.push((server, Client::Strongroom, program, "bench--v1"));
         }

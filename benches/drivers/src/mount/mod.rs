@@ -236,7 +236,7 @@ impl Bench<'_> {
             import
                 .args(["dataset", "import"])
                 .arg(&flat)
-                .arg("s3://names"),
+                .args(["s3://names", "--create"]),
         )?;
         let (mut first, mut found, mut memory) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..self.rounds {

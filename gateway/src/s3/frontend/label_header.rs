@@ -3,6 +3,9 @@
 //! A successful GET or HEAD of a bucket or an object has the header once the cluster's labels have names. The caller's
 //! own label covers the bucket's, so nobody learns a name above their own label.
 //!
+//! A HeadBucket that finds no bucket has [`KEY_LABEL`], the label that a new bucket would get. It is the caller's own,
+//! so a hidden bucket gets the same answer as a missing one.
+//!
 //! Names hardly ever change, so they are read at most once in [`MAX_AGE`]. A request waits for them only if there are
 //! none yet.
 
@@ -18,6 +21,7 @@ use tokio::time::Instant;
 use types::{Label, LabelCatalogue};
 
 pub(crate) const LABEL: HeaderName = HeaderName::from_static("x-strongroom-label");
+pub(crate) const KEY_LABEL: HeaderName = HeaderName::from_static("x-strongroom-key-label");
 /// How long names are used before they are read again.
 const MAX_AGE: Duration = Duration::from_secs(5);
 /// How long a request waits for the first names.
@@ -54,6 +58,12 @@ impl LabelHeader {
             None => self.first_names().await,
         };
         (!names.is_empty()).then(|| encode(&names.text(label)))
+    }
+
+    /// The same, in numbers if labels have no names.
+    pub(crate) async fn value_or_numbers(self: &Arc<Self>, label: &Label) -> HeaderValue {
+        let named = self.value(label).await;
+        named.unwrap_or_else(|| encode(&label.to_string()))
     }
 
     /// The names that were read last. If they are old, they are read again for later requests.

@@ -37,8 +37,8 @@ use client::Client;
 use cors::Cors;
 use error_document::error_response;
 use form::FormAnswer;
-use http::{HeaderValue, Method, header};
-use label_header::{LABEL, LabelHeader};
+use http::{HeaderValue, Method, StatusCode, header};
+use label_header::{KEY_LABEL, LABEL, LabelHeader};
 use messages::origin::{Origins, RequestOrigin};
 use messages::trail::RefusedRequest;
 use s3s::{Body, S3Error, S3Result, s3_error};
@@ -158,6 +158,13 @@ impl S3Frontend {
             && let Some(label) = self.label_header.value(&label).await
         {
             response.headers_mut().insert(LABEL, label);
+        }
+        if response.status() == StatusCode::NOT_FOUND
+            && operation == "HeadBucket"
+            && let Some(Requester::User(caller)) = gate.as_ref().map(Gate::requester)
+        {
+            let label = self.label_header.value_or_numbers(caller.label()).await;
+            response.headers_mut().insert(KEY_LABEL, label);
         }
         if response.status().is_success()
             && let Some(identity) = gate.as_ref().and_then(Gate::dataset_identity)

@@ -15,9 +15,22 @@ pub struct Location {
     pub prefix: String,
 }
 
-/// In the response to a read, once labels have names. A name beyond ASCII is encoded as in RFC 2047.
+/// A bucket that the user's key does not see. It is missing, or its label is above that of the key.
+pub struct NewBucket {
+    name: String,
+    /// The label of the key, which it would get. `None`: the gateway runs an earlier build.
+    pub label: Option<String>,
+    pub has_object_lock: bool,
+}
+
+/// In the response to a read, once labels have names.
 pub fn label_name(headers: &HeaderMap) -> Option<String> {
-    let label = headers.get("x-strongroom-label")?.to_str().ok()?;
+    label_in(headers, "x-strongroom-label")
+}
+
+/// A name beyond ASCII is encoded as in RFC 2047.
+fn label_in(headers: &HeaderMap, name: &str) -> Option<String> {
+    let label = headers.get(name)?.to_str().ok()?;
     match label
         .strip_prefix("=?UTF-8?B?")
         .and_then(|it| it.strip_suffix("?="))
@@ -52,43 +65,63 @@ impl Location {
 
     /// Whether the bucket exists, also if the user may not list all of it.
     pub fn exists(&self, client: &S3Client) -> Result<bool> {
+        Ok(self.missing_bucket(client)?.is_none())
+    }
+
+    /// `None`: it exists.
+    pub fn missing_bucket(&self, client: &S3Client) -> Result<Option<NewBucket>> {
         match client.request(&Method::HEAD, &self.bucket, &[]) {
-            Err(error) => match refusal(&error).map(|it| it.status.as_u16()) {
-                Some(404) => Ok(false),
-                Some(403) => Ok(true),
-                Some(400) => Err(error.context(format!(
+            Err(error) => match refusal(&error).map(|it| (it.status.as_u16(), &it.headers)) {
+                Some((404, headers)) => Ok(Some(NewBucket {
+                    name: self.bucket.clone(),
+                    label: label_in(headers, "x-strongroom-key-label"),
+                    has_object_lock: false,
+                })),
+                Some((403, _)) => Ok(None),
+                Some((400, _)) => Err(error.context(format!(
                     "{:?} may be no valid name of a bucket",
                     self.bucket
                 ))),
                 _ => Err(error.context(format!("looking for the bucket {}", self.bucket))),
             },
-            Ok(_) => Ok(true),
+            Ok(_) => Ok(None),
         }
     }
 
-    /// Makes the bucket unless it exists, and says so: a bucket above the user's label looks like a missing one.
+    /// Makes the bucket unless it exists.
     pub fn create(&self, client: &S3Client) -> Result<()> {
-        if self.exists(client)? {
-            return Ok(());
-        }
-        let made = client.request(&Method::PUT, &self.bucket, &[]);
-        made.with_context(|| format!("making the bucket {}", self.bucket))?;
-        let head = client.prepare(Method::HEAD, &self.bucket).send().ok();
-        let label = head
-            .and_then(|it| label_name(&it.headers))
-            .map(|it| format!(": {it}"));
-        eprintln!(
-            "made the bucket {}, with the label of your key{}",
-            self.bucket,
-            label.unwrap_or_default()
-        );
-        Ok(())
+        let missing = self.missing_bucket(client)?;
+        missing.map_or(Ok(()), |new| new.make(client))
     }
 
     /// Whether an object can be in both.
     pub fn overlaps(&self, other: &Self) -> bool {
         self.bucket == other.bucket
             && (self.prefix.starts_with(&other.prefix) || other.prefix.starts_with(&self.prefix))
+    }
+}
+
+impl NewBucket {
+    /// For a sentence.
+    pub fn label_words(&self) -> String {
+        let label = self.label.as_ref().map(|it| format!(": {it}"));
+        format!("the label of your key{}", label.unwrap_or_default())
+    }
+
+    pub fn make(&self, client: &S3Client) -> Result<()> {
+        let name = &self.name;
+        let lock = self
+            .has_object_lock
+            .then_some(("x-amz-bucket-object-lock-enabled", "true"));
+        let made = client.prepare(Method::PUT, name).headers(lock).send();
+        made.with_context(|| format!("making the bucket {name}"))?;
+        let lock = if self.has_object_lock {
+            "object lock and "
+        } else {
+            ""
+        };
+        eprintln!("made the bucket {name}, with {lock}{}", self.label_words());
+        Ok(())
     }
 }
 

@@ -1,7 +1,8 @@
 //! Folders of this machine, and their import. An import keeps no state, so it goes on when it is begun again.
 
-use super::in_process;
+use super::{in_process, s3};
 use anyhow::{Context, Result, ensure};
+use cli::client::location::Location;
 use host::capture::Output;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,8 @@ pub(super) struct Delivery {
     card: String,
     exclude: Vec<String>,
     delete: bool,
+    /// The user has agreed to a new bucket.
+    create: bool,
 }
 
 /// It belongs to the process, and so outlives a tab.
@@ -66,6 +69,16 @@ pub(super) fn folder(path: &str) -> Result<Value> {
     Ok(
         json!({ "path": path.to_string_lossy(), "is_cut": entries.len() == MAX_SHOWN, "entries": entries }),
     )
+}
+
+/// Words for the label that a new bucket would get. `null`: the user sees a bucket of this name.
+pub(super) fn new_label(bucket: &BucketName) -> Result<Value> {
+    let location = Location {
+        bucket: bucket.to_string(),
+        prefix: String::new(),
+    };
+    let missing = location.missing_bucket(s3()?)?;
+    Ok(json!(missing.map(|new| new.label_words())))
 }
 
 /// As a shell reads `~/`.
@@ -121,6 +134,7 @@ impl Delivery {
             words.extend((!value.is_empty()).then(|| format!("--{name}={value}")));
         }
         words.extend(self.delete.then(|| "--delete".to_owned()));
+        words.extend(self.create.then(|| "--create".to_owned()));
         // So it is neither an option nor a bucket.
         let folder = path::absolute(with_home(&self.folder)).context("choose a folder")?;
         words.extend([

@@ -53,6 +53,9 @@ enum Call {
     Folder {
         path: String,
     },
+    NewLabel {
+        bucket: BucketName,
+    },
     Import(delivery::Delivery),
     LastImport {},
     Shares {
@@ -142,6 +145,7 @@ impl Desk {
             Call::Text { of, form } => of.text(form)?,
             Call::Members(shard) => shard.members()?,
             Call::Folder { path } => delivery::folder(&path)?,
+            Call::NewLabel { bucket } => delivery::new_label(&bucket)?,
             Call::Import(delivery) => self.import.begin(delivery)?,
             Call::LastImport {} => self.import.state(),
             Call::Shares { bucket } => shares::list(&bucket)?,

@@ -33,6 +33,7 @@ use super::Version;
 use super::checksum_list::ChecksumList;
 use super::description::{self, CardOption};
 use super::findings::{Findings, Kind};
+use super::new_bucket::CreateOption;
 use super::pace;
 use super::source::{Source, SourceOptions};
 use super::transfer::from_media::{self, MediaOptions};
@@ -62,8 +63,10 @@ const MAX_ROUNDS: u32 = 3;
 pub(super) struct Options {
     /// A folder, a bucket such as s3://delivery/2026/, or a medium from `dataset export`
     source: String,
-    /// The bucket or prefix, such as s3://corpus or s3://corpus/train/; a missing bucket is made
+    /// The bucket or prefix, such as s3://corpus or s3://corpus/train/
     target: Location,
+    #[command(flatten)]
+    create: CreateOption,
     /// The supplier's checksums: from sha256sum, md5sum, hashdeep, certutil, PowerShell or a spreadsheet. A BagIt bag brings its own
     #[arg(long, value_name = "FILE")]
     checksums: Option<PathBuf>,
@@ -125,7 +128,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         return from_media::import(
             client,
             (media, &options.media),
-            &options.target,
+            (&options.target, &options.create),
             (pace::rate(options.bandwidth)?, options.bring_back_erased),
             as_json,
         );
@@ -152,7 +155,12 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
     let compared = named_before.map_or(location.clone(), |tag| {
         description::location_of(&location, tag.number)
     });
-    let mut target = Target::open(client, compared, pace::rate(options.bandwidth)?)?;
+    let rate = pace::rate(options.bandwidth)?;
+    let new_bucket = match options.carry_over {
+        true => CarryOver::require_bucket(client, &location).map(|()| None)?,
+        false => options.create.decide(client, &location, options.dry_run)?,
+    };
+    let mut target = Target::new(client, compared, new_bucket, rate);
     target.carries_over = options.carry_over;
     target.brings_back = options.bring_back_erased;
     let import = Import {
@@ -297,11 +305,8 @@ impl Tag {
             self.card.clone(),
             Some(source),
         )?;
-        let version = Target::open(
-            client,
-            description::location_of(location, self.number),
-            None,
-        )?;
+        let version = description::location_of(location, self.number);
+        let version = Target::new(client, version, None, None);
         let compared = round.compare_with(&version, findings);
         compared.with_context(|| {
             format!(

@@ -74,11 +74,6 @@ impl Import<'_> {
         let plan = self.plan(&scan, sums, findings)?;
         if !self.is_dry {
             self.target.create()?;
-        } else if !self.target.exists() {
-            eprintln!(
-                "the bucket {} would be made, with the label of your key",
-                self.target.location.bucket
-            );
         }
         let mut batches = Batches {
             import: self,

@@ -7,13 +7,13 @@ use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use cli::client::location::Location;
+use cli::client::location::{Location, NewBucket};
 use cli::client::s3_client::{S3Client, refusal};
 use gateway::BodyHasher;
+use parking_lot::Mutex;
 use reqwest::Method;
 use serde::Deserialize;
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use types::attributes::ChecksumAlgorithm::Crc64Nvme;
 
 pub(super) const SOURCE_STAMP: &str = "x-strongroom-source-stamp";
@@ -31,8 +31,8 @@ const OBJECT_REFUSALS: [&str; 5] = [
 pub(super) struct Target<'a> {
     pub(super) client: &'a S3Client,
     pub(super) location: Location,
-    /// A dry run does not make the bucket.
-    exists: AtomicBool,
+    /// Until the bucket is made. A dry run does not make it.
+    new_bucket: Mutex<Option<NewBucket>>,
     pub(super) upload_pace: Pace,
     pub(super) download_pace: Pace,
     /// Objects keep the dates and ETags of their source.
@@ -73,33 +73,31 @@ pub(super) struct NewObject {
 }
 
 impl<'a> Target<'a> {
-    pub(super) fn open(
+    pub(super) fn new(
         client: &'a S3Client,
         location: Location,
+        new_bucket: Option<NewBucket>,
         rate: Option<u64>,
-    ) -> Result<Self> {
+    ) -> Self {
         let pace = || Pace::new(rate);
-        Ok(Self {
+        Self {
             client,
-            exists: location.exists(client)?.into(),
+            new_bucket: Mutex::new(new_bucket),
             location,
             upload_pace: pace(),
             download_pace: pace(),
             carries_over: false,
             brings_back: false,
-        })
+        }
     }
 
     pub(super) fn create(&self) -> Result<()> {
-        if !self.exists() {
-            self.location.create(self.client)?;
-            self.exists.store(true, Relaxed);
-        }
-        Ok(())
+        let new = self.new_bucket.lock().take();
+        new.map_or(Ok(()), |new| new.make(self.client))
     }
 
     pub(super) fn exists(&self) -> bool {
-        self.exists.load(Relaxed)
+        self.new_bucket.lock().is_none()
     }
 
     pub(super) fn objects(&self) -> StoredObjects<'_> {

@@ -2,6 +2,7 @@
 
 use super::letters::{self, Mailbox};
 use super::sides::{self, Arrival, Consent, Incoming};
+use crate::new_bucket::CreateOption;
 use crate::workers::with_progress;
 use anyhow::Context;
 use anyhow::{Result, anyhow, bail, ensure};
@@ -64,7 +65,7 @@ impl MediaOptions {
 pub(crate) fn import(
     client: &S3Client,
     (mut media, options): (Media, &MediaOptions),
-    target: &Location,
+    (target, create): (&Location, &CreateOption),
     (rate, brings_back): (Option<u64>, bool),
     as_json: bool,
 ) -> Result<()> {
@@ -83,13 +84,15 @@ pub(crate) fn import(
             brings_back,
         },
     };
-    let is_new = !target.exists(client)?;
-    target.create(client)?;
+    let new = create.decide(client, target, false)?;
+    if let Some(new) = &new {
+        new.make(client)?;
+    }
     let mut arrival = incoming
         .advance()
         .with_context(|| format!("the transfer {} is refused", media.id))
         .inspect_err(|_| {
-            if is_new && client.request(&Method::DELETE, bucket, &[]).is_ok() {
+            if new.is_some() && client.request(&Method::DELETE, bucket, &[]).is_ok() {
                 eprintln!("removed the bucket {bucket} again");
             }
         })?;

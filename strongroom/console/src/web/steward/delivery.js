@@ -65,7 +65,7 @@ function line(it) {
     ...it.exclude.map((one) => ['exclude', one]),
   ]
   const given = options.filter(([, value]) => value).map(([name, value]) => ` --${name} ${word(value)}`)
-  return `strongroom dataset import ${word(it.folder || 'FOLDER')} ${quoted(`s3://${it.bucket || 'NAME'}`)}${given.join('')}${it.delete ? ' --delete' : ''}`
+  return `strongroom dataset import ${word(it.folder || 'FOLDER')} ${quoted(`s3://${it.bucket || 'NAME'}`)}${given.join('')}${it.delete ? ' --delete' : ''}${it.create ? ' --create' : ''}`
 }
 
 function result({ delivery, is_running, progress, findings, finding_count, notes, summary, failure }) {
@@ -131,19 +131,32 @@ export function delivery(_, values) {
   if (label) watch({ bucket: before.bucket }, label)
   // Without a label, the bucket is not made yet, or may no longer be read.
   const shown = label ? last.value : { ...last.value, findings: [], finding_count: 0, summary: undefined }
-  const asked = () => ({
+  const asked = (create = false) => ({
     ...values,
+    create,
     exclude: values.leftOut
       .split(',')
       .map((it) => it.trim())
       .filter(Boolean),
   })
-  const begin = async () => {
-    await call('import', asked())
+  const begin = async (create) => {
+    await call('import', asked(create))
     values.delete = false
     again(last)
   }
-  const askFirst = () =>
+  const askToCreate = (newLabel) =>
+    confirm({
+      title: `Make a new data set ${values.bucket}?`,
+      effects: [
+        `It gets ${visible(newLabel)}.`,
+        ['warn', 'If a data set of this name has a higher label, you cannot see it. Then cancel, and use that label.'],
+      ],
+      run: line(asked(true)).replace('strongroom ', ''),
+      act: () => begin(true),
+      confirm: 'Make it and import',
+      done: 'The import has begun.',
+    })
+  const askToDelete = () =>
     confirm({
       title: `Make ${values.bucket} equal to this folder?`,
       effects: [['warn', 'Every object that the folder lacks is deleted.'], 'Existing versions keep their files.'],
@@ -152,6 +165,11 @@ export function delivery(_, values) {
       confirm: 'Import and delete',
       done: 'The import has begun.',
     })
+  const submit = async () => {
+    const newLabel = await call('new_label', { bucket: values.bucket })
+    if (newLabel) return askToCreate(newLabel)
+    return values.delete ? askToDelete() : begin()
+  }
   const path = (name, title, more) => {
     const open = () => choose(values, name, values[name] || values.folder).catch(() => choose(values, name, ''))
     return field(values, name, title, {
@@ -174,7 +192,7 @@ export function delivery(_, values) {
       form(
         values,
         'Import',
-        () => (values.delete ? askFirst() : begin()),
+        submit,
         path('folder', 'Folder', { required: true, hint: 'On the machine that runs the console' }),
         path('checksums', 'The supplier’s checksums', {
           hint: 'The whole path of a file such as SHA256SUMS, or of a table',

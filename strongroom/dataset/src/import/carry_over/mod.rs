@@ -19,6 +19,8 @@ use crate::findings::Findings;
 use crate::source::bucket::SourceBucket;
 use crate::workers::run_all;
 use anyhow::{Context, Result, ensure};
+use cli::client::location::Location;
+use cli::client::s3_client::S3Client;
 use s3_endpoint::is_addressable;
 use settings::Settings;
 use std::collections::{HashMap, VecDeque};
@@ -37,19 +39,25 @@ pub(super) struct CarryOver<'a> {
 }
 
 impl<'a> CarryOver<'a> {
+    /// A new bucket would lack the operator's consent.
+    pub(super) fn require_bucket(client: &S3Client, location: &Location) -> Result<()> {
+        let name = &location.bucket;
+        ensure!(
+            location.exists(client)?,
+            "make the bucket {name} first, or use a key with its label, and have an operator run `strongroom bucket carry-over {name} --for 30d`"
+        );
+        Ok(())
+    }
+
     pub(super) fn begin(import: &'a Import<'a>, only_compares: bool) -> Result<Self> {
         let source = import
             .source
             .bucket()
             .context("--carry-over is for a bucket; write it as s3://BUCKET")?;
-        let (target, name) = (&import.target, &import.target.location.bucket);
+        let target = &import.target;
         ensure!(
             source.location.prefix.is_empty() && target.location.prefix.is_empty(),
             "--carry-over takes a whole bucket into a whole bucket"
-        );
-        ensure!(
-            target.exists(),
-            "make the bucket {name} first, and have an operator run `strongroom bucket carry-over {name} --for 30d`"
         );
         let settings = (!only_compares)
             .then(|| Settings::begin(source, target, import.is_dry))
