@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use types::id::{BucketId, NodeId};
 use types::label::Label;
+use types::spelling::{any_form, folded_person};
 
 /// Which records are wanted. Each field that is set narrows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,9 +14,10 @@ use types::label::Label;
 pub struct AuditFilter {
     /// Names of buckets or data set versions, each of which has to match. A bucket includes its versions.
     pub buckets: Vec<String>,
-    /// The key of an object.
+    /// The key of an object, in either Unicode form.
     pub object: Option<String>,
-    /// A user, a role, a session of a role, who assumed a role, an access key, or an operator.
+    /// A user, a role, a session of a role, who assumed a role, an access key, or an operator. Also a
+    /// [person](Self::person).
     pub user: Option<String>,
     /// From this time on.
     pub since: WallTime,
@@ -29,9 +31,11 @@ impl AuditFilter {
         let of_bucket = |name: &String| {
             is_of(&record.bucket, name) || (record.covers_all && is_of(name, &record.bucket))
         };
-        let is_object = |key: &String| match record.covers_all {
-            true => key.starts_with(&record.object),
-            false => *key == record.object,
+        let is_object = |key: &String| {
+            any_form(key, |key| match record.covers_all {
+                true => key.starts_with(&record.object),
+                false => key == record.object,
+            })
         };
         let origin = &record.origin;
         let is_user = |name: &String| {
@@ -40,11 +44,17 @@ impl AuditFilter {
                 || origin.via == *name
                 || of_role.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
                 || (origin.user.is_empty() && record.caller == *name)
+                || Self::person(&origin.via).is_some_and(|it| Some(it) == Self::person(name))
         };
         self.overlaps(record.time, Some(record.time))
             && self.buckets.iter().all(of_bucket)
             && self.object.as_ref().is_none_or(is_object)
             && self.user.as_ref().is_none_or(is_user)
+    }
+
+    /// If a name is `DIRECTORY:NAME`: what all spellings of that person have in common. No user's name has a colon.
+    pub fn person(name: &str) -> Option<String> {
+        name.contains(':').then(|| folded_person(name))
     }
 
     /// Whether wanted records may be missing because of a gap.
@@ -225,6 +235,11 @@ mod tests {
             user: Some(name.into()),
             ..AuditFilter::default()
         };
+        let by = |via: &str| {
+            let mut found = record("b", "", "staff/job");
+            found.origin.via = via.into();
+            found
+        };
         let time = |since, until| AuditFilter {
             since: WallTime(since),
             until: Some(WallTime(until)),
@@ -246,6 +261,13 @@ mod tests {
             (user("ada"), record("b", "", "ada"), true),
             (user("trainer"), record("b", "", "trainer/job"), true),
             (user("bob"), record("b", "", "trainer/job"), true),
+            (user("corp:ALee"), by("corp:alee"), true),
+            (user("sso:jörg"), by("sso:JO\u{308}RG"), true),
+            (user("corp:ALe"), by("corp:alee"), false),
+            (user("Bob"), by("bob"), false),
+            (object("b", "ä"), record("b", "a\u{308}", "x"), true),
+            (object("b", "a\u{308}/1"), all("b", "ä/"), true),
+            (object("b", "Ä"), record("b", "ä", "x"), false),
             (user("ad"), record("b", "", "ada"), false),
             (user("operator 1"), record("b", "", ""), true),
             (user("operator 1"), record("b", "", "ada"), false),

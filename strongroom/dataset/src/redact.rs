@@ -13,6 +13,7 @@ use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
+use types::spelling::unicode_forms;
 
 /// The leader goes on to the next member of the same shard within this time.
 const NEXT_TARGET: Duration = Duration::from_secs(3);
@@ -131,8 +132,12 @@ pub(super) fn run(client: &S3Client, place: Option<&Location>, as_json: bool) ->
     let mut done = Redaction::default();
     let shard = match place.filter(|it| !it.prefix.is_empty()) {
         Some(shard) => {
-            while done.shard(client, shard)? {
-                std::thread::sleep(NEXT_TARGET);
+            for prefix in unicode_forms(&shard.prefix) {
+                let bucket = shard.bucket.clone();
+                let form = Location { bucket, prefix };
+                while done.shard(client, &form)? {
+                    std::thread::sleep(NEXT_TARGET);
+                }
             }
             shard.to_string()
         }

@@ -2,13 +2,13 @@
 
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
-use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use messages::LabelNames;
 use messages::metadata::MetadataError;
 use std::fmt;
 use std::str::FromStr;
 use types::label::ParseLabelError;
 use types::label_catalogue::ParseNamesError;
+pub use types::spelling::{composed, decomposed};
 use types::{Label, LabelCatalogue};
 
 /// A label on a command line.
@@ -64,19 +64,6 @@ impl LabelArg {
         };
         self.resolve(&names)
     }
-}
-
-/// The text with each letter and its accent as one character. Some systems store and paste them as two.
-pub fn composed(text: &str) -> String {
-    let normalizer = ComposingNormalizerBorrowed::new_nfc();
-    normalizer.normalize(text).into_owned()
-}
-
-/// The other form.
-pub fn decomposed(text: &str) -> String {
-    DecomposingNormalizerBorrowed::new_nfd()
-        .normalize(text)
-        .into_owned()
 }
 
 /// Whether a command failed because of a label on its command line.

@@ -7,6 +7,7 @@ use cli::client::s3_client::refusal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use types::BucketName;
+use types::spelling::{folded_person, person_forms};
 
 /// A change is made again on top of a colleague's, so often.
 const REPEATS: usize = 4;
@@ -156,13 +157,18 @@ impl Share {
         let mut condition =
             json!({ "DateLessThanEquals": { "aws:CurrentTime": format!("{until}{END_OF_DAY}") } });
         if let Some(person) = person {
+            let person = folded_person(person);
             // With a variable, the condition could hold for everybody.
             let named = person
                 .split_once(':')
                 .filter(|it| !it.0.is_empty() && !it.1.is_empty() && !it.1.contains("${"));
             let (directory, name) =
                 named.context("write a person as DIRECTORY:NAME, such as corp:ann")?;
-            condition["StringEquals"] = json!({ format!("{directory}:sub"): name });
+            let names = match &person_forms(name)[..] {
+                [name] => json!(name),
+                forms => json!(forms),
+            };
+            condition["StringEquals"] = json!({ format!("{directory}:sub"): names });
         }
         Ok(json!({
             "Effect": "Allow",
@@ -176,8 +182,10 @@ impl Share {
     /// `None` unless the statement says exactly what a share says.
     fn of(statement: &Value) -> Option<Self> {
         let condition = &statement["Condition"];
-        let person = condition["StringEquals"].as_object().and_then(|it| {
-            let (key, name) = it.iter().next()?;
+        let named = condition["StringEquals"].as_object();
+        let named = named.and_then(|it| it.iter().next());
+        let person = named.and_then(|(key, names)| {
+            let name = names.get(0).unwrap_or(names);
             Some(format!("{}:{}", key.strip_suffix(":sub")?, name.as_str()?))
         });
         let share = Self {
@@ -198,11 +206,16 @@ impl Share {
                 .strip_suffix(END_OF_DAY)?
                 .to_owned(),
         };
-        (share.statement().ok()? == *statement).then_some(share)
+        let mut expected = share.statement().ok()?;
+        // A single name may have any spelling.
+        if let Some((key, name)) = named.filter(|(_, name)| name.is_string()) {
+            expected["Condition"]["StringEquals"] = json!({ key: name });
+        }
+        (expected == *statement).then_some(share)
     }
 
     fn is_like(&self, statement: &Value) -> bool {
-        let person = |it: &Self| it.person.as_deref().map(str::to_lowercase);
+        let person = |it: &Self| it.person.as_deref().map(folded_person);
         Self::of(statement).is_some_and(|it| {
             it.version == self.version && it.with == self.with && person(&it) == person(self)
         })
@@ -229,6 +242,20 @@ mod tests {
             let mut edited = statement.clone();
             edited[field] = json!(value);
             assert_eq!(Share::of(&edited), None);
+        }
+    }
+
+    /// A session has its person in lower case, and in the Unicode form of the directory.
+    #[test]
+    fn a_person_is_shared_with_in_any_spelling() {
+        let of = |person| share("corpus--v1", "role/team", Some(person));
+        for (typed, names) in [
+            ("Corp:ALee", json!("alee")),
+            ("corp:JO\u{308}RG", json!(["jörg", "jo\u{308}rg"])),
+        ] {
+            let statement = of(typed).statement().unwrap();
+            assert_eq!(statement["Condition"]["StringEquals"]["corp:sub"], names);
+            assert!(of(typed).is_like(&statement));
         }
     }
 

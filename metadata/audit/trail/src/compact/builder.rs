@@ -2,6 +2,7 @@
 
 use super::index::PAGE_ENTRIES;
 use super::segment::{Posting, summarize};
+use super::terms::TermSet;
 use super::{CompactFile, FileSummary, FrameType, columns, padded, parsed};
 use crate::chain::TrailFrame;
 use disk::{BLOCK, Buffer};
@@ -34,7 +35,11 @@ pub(crate) struct CompactBuilder {
 impl CompactBuilder {
     /// Begins in a file that has only its header.
     pub(crate) fn new(file: FrameFile) -> Self {
-        let (file, summary) = (Arc::new(file), FileSummary::default());
+        let summary = FileSummary {
+            terms: TermSet::FoldedPersons,
+            ..FileSummary::default()
+        };
+        let file = Arc::new(file);
         Self {
             written: CompactFile { file, summary },
             block: 1,
@@ -89,9 +94,10 @@ impl CompactBuilder {
         }
         let frames = std::mem::take(&mut self.waiting);
         self.bytes = 0;
+        let terms = self.written.summary.terms;
         let compress = move || {
             let frames = parsed(&frames);
-            (columns::compress(&frames), summarize(&frames))
+            (columns::compress(&frames), summarize(&frames, terms))
         };
         let (compressed, (summary, postings)) = BlockingMode::Offload.run(compress).await?;
         self.written.summary.segments.push((self.block, summary));

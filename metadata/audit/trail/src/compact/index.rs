@@ -63,7 +63,7 @@ impl CompactFile {
                 targets.extend(label.is_none_or(dominates).then_some(target));
             }
         }
-        for condition in terms::conditions(filter) {
+        for condition in terms::conditions(filter, self.summary.terms) {
             if targets.is_empty() {
                 break;
             }

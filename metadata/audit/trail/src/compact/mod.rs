@@ -53,6 +53,8 @@ struct FileSummary {
     index_block: u32,
     /// The first entry of each page.
     pages: Vec<u32>,
+    #[serde(default)]
+    terms: terms::TermSet,
 }
 
 /// A compact file whose summary was read.
@@ -146,7 +148,8 @@ impl CompactFile {
         frames: Vec<Vec<u8>>,
         entries: &[u32],
     ) -> io::Result<(bool, Vec<Vec<u8>>)> {
-        let summarize = move || (segment::summarize(&parsed(&frames)), frames);
+        let terms = self.summary.terms;
+        let summarize = move || (segment::summarize(&parsed(&frames), terms), frames);
         let ((summary, postings), frames) = BlockingMode::Offload.run(summarize).await?;
         let layout = self.layout();
         let is_listed = |posting| (entries.binary_search(&layout.entry(segment, posting))).is_ok();

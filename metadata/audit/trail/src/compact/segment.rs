@@ -1,7 +1,7 @@
 //! What a compact file says about each of its segments, so that a reader can tell whether it needs the frames. No I/O.
 
 use super::fields::requester;
-use super::terms::{self, Term};
+use super::terms::{self, Term, TermSet};
 use crate::chain::TrailFrame;
 use messages::metadata::WallTime;
 use messages::trail::{
@@ -44,6 +44,7 @@ pub(super) type Posting = (Term, usize);
 
 #[derive(Default)]
 struct Summarizer {
+    terms: TermSet,
     times: Option<(WallTime, WallTime)>,
     labels: Vec<RecordLabels>,
     open: HashSet<(Recorder, u64)>,
@@ -54,8 +55,14 @@ struct Summarizer {
 }
 
 /// Describes frames, each of which follows the one before.
-pub(super) fn summarize(frames: &[TrailFrame<'_>]) -> (SegmentSummary, Vec<Posting>) {
-    let mut all = Summarizer::default();
+pub(super) fn summarize(
+    frames: &[TrailFrame<'_>],
+    terms: TermSet,
+) -> (SegmentSummary, Vec<Posting>) {
+    let mut all = Summarizer {
+        terms,
+        ..Summarizer::default()
+    };
     let span = all.span_of(frames, None, 0);
     let mut open = BTreeMap::new();
     for (server, command) in all.open {
@@ -123,7 +130,7 @@ impl Summarizer {
         let is_like =
             |it: &AuditRecord| it.label == record.label && terms::shares_terms(it, record);
         if !previous.is_some_and(is_like) {
-            let shared = terms::shared_terms(record).into_iter();
+            let shared = terms::shared_terms(record, self.terms).into_iter();
             postings.extend(shared.map(|term| (term, labels)));
         }
     }

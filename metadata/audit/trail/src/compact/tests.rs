@@ -114,7 +114,9 @@ fn sizes_confirm_no_guess() {
             let frames = parsed(&frames);
             (
                 columns::compress(&frames).len(),
-                segment::summarize(&frames).1.len(),
+                segment::summarize(&frames, terms::TermSet::FoldedPersons)
+                    .1
+                    .len(),
             )
         };
         let (both, alone) = (sizes(&[&victim, &guess]), sizes(&[&victim]));
@@ -178,6 +180,31 @@ async fn reads_are_small_and_found() {
             );
         }
     }
+}
+
+/// The index finds a person and a key in each spelling. An index of an earlier build cannot rule a person out.
+#[tokio::test]
+async fn the_index_finds_every_spelling() {
+    let mut record = read(0);
+    (record.origin.via, record.object) = ("sso:JO\u{308}RG".into(), "a\u{308}".into());
+    let record = codec::encode(&record);
+    let disk = SimDisk::new(1);
+    let trail = compact_trail(&disk, std::slice::from_ref(&record)).await;
+    let of = |person: &str| AuditFilter {
+        buckets: vec!["corpus".into()],
+        object: Some("ä".into()),
+        user: Some(person.into()),
+        ..AuditFilter::default()
+    };
+    for (person, is_found) in [("sso:Jörg", true), ("sso:jorg", false)] {
+        let (filter, label) = (of(person), None);
+        let (found, _) = search(&trail, WantedRecords::Matching { filter, label }, &[]).await;
+        assert_eq!(found.contains(&record), is_found, "{person}");
+    }
+    assert_eq!(
+        terms::conditions(&of("sso:jorg"), terms::TermSet::Exact).len(),
+        1
+    );
 }
 
 /// Earlier builds can read every file until the feature level allows compact ones. Then all finished files become

@@ -14,6 +14,7 @@ use host::stdout::write_line;
 use messages::Directories;
 use messages::directories::{Directory, DirectoryCheck, DirectorySource};
 use serde_json::json;
+use types::spelling::{person_forms, unicode_forms};
 
 pub(super) async fn all(servers: &RemoteMetadata, directory: &Directory, json: bool) -> Result<()> {
     let name = &directory.name;
@@ -34,8 +35,9 @@ pub(super) async fn one(
 ) -> Result<Exit> {
     let directory = &known.find(name)?.directory;
     if let Some((other, _)) = typed.split_once(':')
+        && let other = other.to_ascii_lowercase()
         && other != name
-        && known.find(other).is_ok()
+        && known.find(&other).is_ok()
     {
         bail!(
             "{typed} is somebody in the directory {other}, and nobody was signed out; name that directory, or write \
@@ -50,9 +52,8 @@ pub(super) async fn one(
             let answer = servers.check_directory(name.to_owned(), Some(person.to_owned()));
             let answer = answer.await;
             let answer = answer.unwrap_or_else(|it| DirectoryCheck::Unreachable(it.to_string()));
-            // The metadata servers ignore the letter case.
             if let DirectoryCheck::Person { name: spelt, .. } = &answer
-                && spelt.to_lowercase() != person.to_lowercase()
+                && !person_forms(person).contains(spelt)
             {
                 signed_out.push(end(servers, name, spelt).await?);
             }
@@ -75,16 +76,19 @@ pub(super) async fn one(
 /// The name of a person, also if it is given as `DIRECTORY:PERSON`.
 pub(super) fn without_directory<'p>(directory: &str, person: &'p str) -> &'p str {
     match person.split_once(':') {
-        Some((first, rest)) if first == directory => rest,
+        Some((first, rest)) if first.eq_ignore_ascii_case(directory) => rest,
         _ => person,
     }
 }
 
 /// Returns the person as the audit names them.
 async fn end(servers: &RemoteMetadata, name: &str, person: &str) -> Result<String> {
-    let ended = servers.sign_out(name.to_owned(), Some(person.to_owned()));
     let who = format!("{name}:{person}");
-    ended.await.with_context(|| format!("signing out {who}"))?;
+    // The metadata servers ignore the letter case, and not the Unicode form.
+    for form in unicode_forms(person) {
+        let ended = servers.sign_out(name.to_owned(), Some(form));
+        ended.await.with_context(|| format!("signing out {who}"))?;
+    }
     Ok(who)
 }
 
@@ -129,6 +133,7 @@ mod tests {
         for (typed, person) in [
             ("ann", "ann"),
             ("corp:ann", "ann"),
+            ("CORP:Ann", "Ann"),
             ("corp:corp:ann", "corp:ann"),
             ("corp2:ann", "corp2:ann"),
             ("corp:system:job", "system:job"),

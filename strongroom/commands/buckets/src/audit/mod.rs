@@ -2,6 +2,7 @@
 
 mod checkpoints;
 pub mod owner_report;
+mod person;
 mod reader;
 mod related;
 mod report;

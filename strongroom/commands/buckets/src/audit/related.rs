@@ -8,6 +8,7 @@ use messages::destruction::DestructionTarget;
 use messages::trail::AuditFilter;
 use std::collections::BTreeSet;
 use types::ObjectKey;
+use types::spelling::{composed, unicode_forms};
 
 /// Each further object costs a search of the trails.
 const MAX_OBJECTS: usize = 20;
@@ -20,6 +21,13 @@ pub(super) struct Related {
     pub(super) versions: BTreeSet<String>,
 }
 
+fn identity(filter: &AuditFilter) -> (Vec<String>, Option<String>) {
+    (
+        filter.buckets.clone(),
+        filter.object.as_deref().map(composed),
+    )
+}
+
 /// Whatever else has the bytes is named as not covered: another bucket
 /// may hold much that is unrelated, and another site has its own audit.
 pub(super) async fn find(servers: &RemoteMetadata, own: &AuditFilter) -> Result<Related> {
@@ -27,16 +35,22 @@ pub(super) async fn find(servers: &RemoteMetadata, own: &AuditFilter) -> Result<
     let source = named.rsplit_once("--v").map_or(named, |it| it.0);
     let (mut objects, mut others) = (BTreeSet::new(), BTreeSet::new());
     let mut related = Related::default();
-    for bucket in buckets
-        .iter()
-        .filter(|it| [named, source].contains(&it.name.as_str()))
-    {
-        let target = match own.object.clone() {
+    let keys = match own.object.as_deref() {
+        None => vec![None],
+        Some(key) => {
+            let forms = unicode_forms(key).into_iter();
+            Vec::from_iter(forms.filter_map(|it| ObjectKey::try_from(it).ok().map(Some)))
+        }
+    };
+    let is_named = |name: &str| [named, source].contains(&name);
+    let asked = buckets.iter().filter(|it| is_named(it.name.as_str()));
+    for (bucket, key) in asked.flat_map(|bucket| keys.iter().map(move |key| (bucket, key))) {
+        let target = match key.clone() {
             None => whole(bucket),
             Some(key) => DestructionTarget::Record {
                 bucket: bucket.id,
                 name: bucket.name.clone(),
-                key: ObjectKey::try_from(key)?,
+                key,
                 member: None,
                 versions: Vec::new(),
             },
@@ -78,6 +92,10 @@ pub(super) async fn find(servers: &RemoteMetadata, own: &AuditFilter) -> Result<
         object: Some(key),
         ..own.clone()
     });
-    related.filters.extend(filters.filter(|it| it != own));
+    // A filter finds its key in both Unicode forms, so a second one would repeat its rows.
+    let mut seen = BTreeSet::from([identity(own)]);
+    related
+        .filters
+        .extend(filters.filter(|it| seen.insert(identity(it))));
     Ok(related)
 }

@@ -3,7 +3,7 @@
 use super::checkpoints::Checkpoints;
 use super::owner_report::{ask_gateway, is_read};
 use super::reader::{Purpose, read_trails};
-use super::related;
+use super::{person, related};
 use anyhow::{Context, Result, ensure};
 use cli::client::cluster::Cluster;
 use cli::client::label_names::names_at;
@@ -25,8 +25,8 @@ pub(super) struct ReportArgs {
     /// Only this object; also as versions of data sets show it
     #[arg(long, value_name = "BUCKET/KEY")]
     object: Option<String>,
-    /// Only this user, role, session of a role, or access key: `ada`, `trainer`, `trainer/job-17`, `operator 1`. A user
-    /// includes the roles that they have assumed
+    /// Only this user, person, role, session of a role, or access key: `ada`, `corp:ann`, `trainer`, `trainer/job-17`,
+    /// `operator 1`. A user includes the roles that they have assumed
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// Only this bucket with its data set versions, or only one version: `corpus`, `corpus--v3`
@@ -56,8 +56,12 @@ pub(super) struct ReportArgs {
 /// Prints the report, and what it cannot cover.
 pub(super) fn run(cluster: &Cluster, arguments: &ReportArgs) -> Result<()> {
     ensure!(!(cluster.json && arguments.csv), "choose --json or --csv");
-    let filter = arguments.filter(wall_now())?;
-    if arguments.as_owner || (!cluster.file().exists() && S3Endpoint::is_configured()) {
+    let mut filter = arguments.filter(wall_now())?;
+    let is_owner = arguments.as_owner || (!cluster.file().exists() && S3Endpoint::is_configured());
+    if let Some(user) = &mut filter.user {
+        *user = person::recorded_name((!is_owner).then_some(cluster), user);
+    }
+    if is_owner {
         ensure!(
             !arguments.full,
             "--full needs the certificate of an operator or an auditor; name its connection file with --cluster"
@@ -182,6 +186,9 @@ fn print(
     mut rows: Vec<AuditRow>,
     gaps: &[GapRow],
 ) -> Result<()> {
+    if let Some(user) = arguments.user.as_ref().filter(|_| rows.is_empty()) {
+        person::explain_empty_report(user);
+    }
     if arguments.reads {
         rows.retain(is_read);
     }
