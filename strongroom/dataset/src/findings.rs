@@ -25,7 +25,7 @@ pub(super) enum Kind {
     Special,
     InvalidName,
     Unreadable,
-    /// The cluster does not accept its metadata or tags.
+    /// The cluster does not accept its metadata or tags, or it would lose a named key or a lock.
     Refused,
     /// It has changed while it was read.
     Changed,
@@ -39,6 +39,8 @@ pub(super) enum Kind {
     Erased,
     /// Copied, although it is an erased record, or may be one.
     MayBeErased,
+    /// It loses a tag, as the user has asked.
+    Retagged,
     Deleted,
     /// In a dry run.
     ToDelete,
@@ -105,7 +107,12 @@ impl Findings {
         };
         collected.problems += u64::from(!matches!(
             kind,
-            Kind::Skipped | Kind::Erased | Kind::MayBeErased | Kind::Deleted | Kind::ToDelete
+            Kind::Skipped
+                | Kind::Erased
+                | Kind::MayBeErased
+                | Kind::Retagged
+                | Kind::Deleted
+                | Kind::ToDelete
         ));
         collected.by_name.push(name.to_owned(), &(kind, detail))
     }

@@ -15,7 +15,7 @@ const MAX_DOCUMENT_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Tag {
-    key: String,
+    pub(super) key: String,
     #[serde(default)]
     value: String,
 }

@@ -4,25 +4,31 @@
 //! round.rs      scans the source, matches it with the list and the bucket, and has the workers take each file
 //! transfer.rs   one file, or a batch of small ones: read, verify, compare, send
 //! parts.rs      a large file, also after an interruption
+//! attributes.rs the metadata, tags and named key of an object, also of one that is replaced
+//! locks.rs      its retention and legal hold
 //! target.rs     the requests to the cluster
-//! carry_over/   old versions, locks and settings of another store
+//! carry_over/   old versions and settings of another store
 //! ```
 //!
 //! An import keeps no state of its own. The bucket's digests say what has arrived, so any later run, on any machine, goes
 //! on from there. What always holds:
 //!
 //! - A file that differs from its listed checksum never becomes an object.
-//! - Nothing is deleted, and no version stays named, unless every file was found right.
+//! - No object is deleted, and no version stays named, unless every file was found right.
+//! - A named key, a tag or a lock that cannot be kept is a problem, unless the user has said to do without it.
 //! - An object is not deleted if the source may have its file where the scan could not look.
 //!
 //! A version cannot be named on the condition that the bucket is unchanged. So an import compares before and after, and a
 //! version that it then removes may exist for a moment.
 //!
 //! An object of another store is a finding only if it fails again after that store has answered a listing, so an outage
-//! blames no object. Tags that may not be read are no finding, or no version of a public bucket could be named.
+//! blames no object.
 
+mod attributes;
 mod carry_over;
+mod documents;
 mod erased;
+mod locks;
 mod parts;
 mod round;
 mod saving;
@@ -35,6 +41,7 @@ use super::description::{self, CardOption};
 use super::findings::{Findings, Kind};
 use super::new_bucket::CreateOption;
 use super::pace;
+use super::source::left_behind::Carried;
 use super::source::{Source, SourceOptions};
 use super::transfer::from_media::{self, MediaOptions};
 use super::workers::run_all;
@@ -75,13 +82,21 @@ pub(super) struct Options {
     tag: Option<String>,
     #[command(flatten)]
     card: CardOption,
-    /// Delete the objects that the source does not have, if everything else matches
+    /// Delete the objects that the source does not have, if everything else matches; also the tags and legal holds that a source bucket does not have
     #[arg(long)]
     delete: bool,
+    /// Copy a bucket's objects without these, as you must if you may not read them
+    #[arg(
+        long,
+        value_name = "WHAT",
+        value_delimiter = ',',
+        conflicts_with = "carry_over"
+    )]
+    leave_behind: Vec<Protection>,
     /// Store an empty object NAME/ for each empty folder, so that a mount shows the folder
     #[arg(long)]
     keep_empty_folders: bool,
-    /// Bring along a bucket's ETags, dates, old versions, locks and settings. Needs `strongroom bucket carry-over`
+    /// Bring along a bucket's ETags, dates, old versions and settings. Needs `strongroom bucket carry-over`
     #[arg(long, conflicts_with_all = ["checksums", "exclude"])]
     carry_over: bool,
     /// Also copy what two operators have erased from the bucket; otherwise it is named and left out
@@ -99,6 +114,12 @@ pub(super) struct Options {
     media: MediaOptions,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Protection {
+    Tags,
+    Locks,
+}
+
 /// The version to name.
 struct Tag {
     text: String,
@@ -114,12 +135,13 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
             || options.tag.is_some()
             || options.card.card.is_some()
             || options.carry_over
+            || !options.leave_behind.is_empty()
             || options.keep_empty_folders
             || !options.reading.exclusions.exclude.is_empty()
             || options.delete;
         ensure!(
             !has_others,
-            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --exclude, --keep-empty-folders, --carry-over and --delete"
+            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --exclude, --keep-empty-folders, --leave-behind, --carry-over and --delete"
         );
         ensure!(
             !options.dry_run,
@@ -156,11 +178,25 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         description::location_of(&location, tag.number)
     });
     let rate = pace::rate(options.bandwidth)?;
-    let new_bucket = match options.carry_over {
+    let copies = |what| !options.leave_behind.contains(&what);
+    let locked_source = match source.bucket() {
+        Some(bucket) if copies(Protection::Locks) && named_before.is_none() => {
+            locks::are_in_source(bucket, client)?.then_some(bucket)
+        }
+        _ => None,
+    };
+    let mut new_bucket = match options.carry_over {
         true => CarryOver::require_bucket(client, &location).map(|()| None)?,
         false => options.create.decide(client, &location, options.dry_run)?,
     };
+    if let Some(new) = &mut new_bucket {
+        new.has_object_lock = locked_source.is_some();
+    }
     let mut target = Target::new(client, compared, new_bucket, rate);
+    target.keeps_locks = locked_source.is_some()
+        && (options.carry_over || !target.exists() || locks::fit_into(&target)?);
+    target.copies_tags = copies(Protection::Tags);
+    target.deletes = options.delete;
     target.carries_over = options.carry_over;
     target.brings_back = options.bring_back_erased;
     let import = Import {
@@ -176,9 +212,26 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         .then(|| CarryOver::begin(&import, named_before.is_some()))
         .transpose()?;
     let (round, findings) = until_unchanged(&import, carry_over.as_ref())?;
-    let mut left_behind = source
-        .bucket()
-        .map_or_else(Vec::new, |bucket| bucket.left_behind(options.carry_over));
+    // A dry run can only find that the bucket has no place for a lock.
+    if let Some(bucket) = locked_source.filter(|_| !import.is_dry || !import.target.keeps_locks) {
+        run_all(round.arrived_names()?, import.jobs, |name| {
+            let copied = locks::copy(bucket, &import.target, &name, None);
+            findings.catch(&name, copied).map(drop)
+        })?;
+    }
+    let mut left_behind = source.bucket().map_or_else(Vec::new, |bucket| {
+        bucket.left_behind(Carried {
+            history: options.carry_over,
+            tags: import.target.copies_tags,
+            locks: import.target.keeps_locks || named_before.is_some(),
+            named_keys: bucket.is_in(client),
+        })
+    });
+    if let count @ 1.. = round.totals.with_own_tags {
+        left_behind.push(format!(
+            "removals of tags, if any; objects that keep a tag which their source lacks: {count}; see --delete"
+        ));
+    }
     left_behind.extend(
         carry_over
             .map(CarryOver::finish)

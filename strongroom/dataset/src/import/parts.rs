@@ -7,8 +7,10 @@
 //! The cluster would have to read the object again for a SHA-256, because parts reach any gateway in any order. An upload
 //! without the stamp belongs to another program, and is neither continued nor aborted.
 
-use super::target::{CRC, SOURCE_STAMP, Target, borrowed, crc_of, of_object, stamp_of};
+use super::attributes::Described;
+use super::target::{CRC, SOURCE_STAMP, Target, borrowed, crc_of, of_upload, stamp_of};
 use crate::findings::FileProblem;
+use crate::source::content_headers::NAMED_KEY;
 use crate::workers::run_all;
 use anyhow::{Context, Result};
 use base64::Engine;
@@ -83,9 +85,14 @@ impl<'a> PartUpload<'a> {
     pub(super) fn begin(
         target: &'a Target<'a>,
         name: &str,
-        mut headers: Vec<(String, String)>,
+        Described {
+            mut headers,
+            inherits,
+        }: Described,
     ) -> Result<Self> {
-        // The stamp of an object from another store stands for its headers. A file has none.
+        // The stamp of an object from another store stands for its headers. A file has none. No stamp stands for a named
+        // key or for inherited headers, so an earlier upload may lack them.
+        let resumes = !inherits && headers.iter().all(|(name, _)| name != NAMED_KEY);
         if headers.iter().all(|(name, _)| name != SOURCE_STAMP) {
             headers.push((SOURCE_STAMP.to_owned(), stamp_of("")));
         }
@@ -104,7 +111,9 @@ impl<'a> PartUpload<'a> {
         for id in open_uploads(target, name)? {
             let mut upload = with_id(id);
             match upload.list_parts()? {
-                found if own.is_none() && found.as_deref() == stamp => own = Some(upload),
+                found if resumes && own.is_none() && found.as_deref() == stamp => {
+                    own = Some(upload)
+                }
                 // An import of an earlier revision has left it.
                 Some(_) => upload.abort(),
                 None => {}
@@ -126,7 +135,7 @@ impl<'a> PartUpload<'a> {
             .headers(checksum)
             .persistent()
             .send()
-            .map_err(of_object)?;
+            .map_err(|error| of_upload(error, &headers))?;
         let id = element(&String::from_utf8_lossy(&answer.body), "UploadId");
         Ok(with_id(id.context("the gateway has begun no upload")?))
     }

@@ -167,6 +167,11 @@ impl Round {
         Ok(self.leftovers.iter()?.map(with_reason))
     }
 
+    /// The files that the bucket has now.
+    pub(super) fn arrived_names(&self) -> Result<impl Iterator<Item = Result<String>> + Send> {
+        Ok(self.arrived.iter()?.map(|file| Ok(file?.0)))
+    }
+
     /// Notes where a bucket or a version differs from what this round has left in the bucket.
     pub(super) fn compare_with(&self, target: &Target<'_>, findings: &Findings) -> Result<()> {
         const MEANWHILE: &str = "somebody else has changed it in the bucket during the import";

@@ -3,6 +3,7 @@
 use crate::description::EARLIER_BUILD;
 use crate::findings::{Findings, Kind};
 use crate::pace::Pace;
+use crate::source::content_headers::NAMED_KEY;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -39,6 +40,12 @@ pub(super) struct Target<'a> {
     pub(super) carries_over: bool,
     /// Erased records are copied, too.
     pub(super) brings_back: bool,
+    /// Objects get the tags of their source.
+    pub(super) copies_tags: bool,
+    /// Both buckets have object lock, and objects get the locks of their source.
+    pub(super) keeps_locks: bool,
+    /// Objects lose the tags and holds that their source lacks.
+    pub(super) deletes: bool,
 }
 
 /// An object, as the listing with digests has it.
@@ -88,6 +95,9 @@ impl<'a> Target<'a> {
             download_pace: pace(),
             carries_over: false,
             brings_back: false,
+            copies_tags: true,
+            keeps_locks: false,
+            deletes: false,
         }
     }
 
@@ -145,7 +155,8 @@ impl<'a> Target<'a> {
             let Some(entry) = entry.filter(|entry| (1..=objects.len()).contains(entry)) else {
                 return Err(error.context(format!("writing to {}", self.location)));
             };
-            findings.catch::<()>(&objects.remove(entry - 1).name, Err(of_object(error)))?;
+            let refused = objects.remove(entry - 1);
+            findings.catch::<()>(&refused.name, Err(of_upload(error, &refused.headers)))?;
         }
     }
 
@@ -250,6 +261,17 @@ pub(super) fn of_object(error: anyhow::Error) -> anyhow::Error {
     match refusal(&error) {
         Some(it) if OBJECT_REFUSALS.contains(&it.code.as_str()) => Kind::Refused.because(it),
         _ => error.context("writing it to the bucket"),
+    }
+}
+
+/// The same for an upload. A named key in its headers is its own, and not that of the bucket.
+pub(super) fn of_upload(error: anyhow::Error, headers: &[(String, String)]) -> anyhow::Error {
+    let key = borrowed(headers).find(|(name, _)| *name == NAMED_KEY);
+    match refusal(&error).zip(key) {
+        Some((it, (_, key))) if it.code.starts_with("KMS.") => {
+            Kind::Refused.because(format!("it cannot keep its named key {key}: {it}"))
+        }
+        _ => of_object(error),
     }
 }
 

@@ -3,15 +3,15 @@
 //! A file in a folder is read in every run, since its dates prove nothing: suppliers fix them, and media lose them. An
 //! object of another store is not read again while its ETag and date are those of its last import.
 
+use super::attributes::{Attributes, Described};
 use super::erased::{ErasedKey, Verdict, erased_keys};
 use super::parts::{PART_BYTES, PartUpload};
-use super::target::{NewObject, SOURCE_STAMP, StoredObject, Target, of_object, stamp_of};
+use super::target::{NewObject, SOURCE_STAMP, StoredObject, Target, stamp_of};
 use crate::findings::{Findings, Kind};
 use crate::listed_sum::ListedSum;
 use crate::source::{FileReader, Piece, Source, SourceFile};
 use crate::spool::{Sorted, Spool};
-use crate::tags;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gateway::BodyDigests;
@@ -44,6 +44,8 @@ pub(super) struct Totals {
     pub(super) old_versions: u64,
     pub(super) unchanged_files: u64,
     pub(super) retagged_files: u64,
+    /// Objects that keep a tag which their source lacks.
+    pub(super) with_own_tags: u64,
     /// Left out, since two operators have erased them.
     pub(super) erased_files: u64,
 }
@@ -52,6 +54,7 @@ pub(super) struct Transfer<'a> {
     source: &'a Source,
     target: &'a Target<'a>,
     findings: &'a Findings,
+    attributes: Attributes<'a>,
     is_dry: bool,
     pub(super) done_bytes: AtomicU64,
     /// With the SHA-256 of each file that has arrived.
@@ -91,6 +94,7 @@ impl<'a> Transfer<'a> {
             source,
             target,
             findings,
+            attributes: Attributes::new(source, target, findings)?,
             is_dry,
             done_bytes: AtomicU64::new(0),
             results,
@@ -98,7 +102,8 @@ impl<'a> Transfer<'a> {
     }
 
     pub(super) fn finish(self) -> Result<(Totals, Sorted<String>)> {
-        let (totals, arrived) = self.results.into_inner();
+        let (mut totals, arrived) = self.results.into_inner();
+        totals.with_own_tags = self.attributes.with_own_tags.into_inner();
         Ok((totals, arrived.finish()?))
     }
 
@@ -200,9 +205,7 @@ impl<'a> Transfer<'a> {
             return self.keep(file, sha256.clone()).map(|()| None);
         }
         if self.is_dry && stored.is_none() && sums.is_empty() && self.source.bucket().is_some() {
-            return self
-                .note(&file.name, String::new(), job.sent(file.length))
-                .map(|()| None);
+            return self.rehearse(job, String::new()).map(|()| None);
         }
         if file.length <= PART_BYTES {
             return self.prepare_whole(job, stored);
@@ -217,9 +220,7 @@ impl<'a> Transfer<'a> {
                 return self.keep(file, sha256).map(|()| None);
             }
             if self.is_dry {
-                return self
-                    .note(&file.name, sha256, job.sent(file.length))
-                    .map(|()| None);
+                return self.rehearse(job, sha256).map(|()| None);
             }
             self.done_bytes.fetch_sub(file.length, Relaxed);
         }
@@ -239,11 +240,11 @@ impl<'a> Transfer<'a> {
             self.done_bytes.fetch_add(file.length, Relaxed);
             match is_stored {
                 true => self.keep(file, sha256)?,
-                false => self.note(&file.name, sha256, job.sent(file.length))?,
+                false => self.rehearse(job, sha256)?,
             }
             return Ok(None);
         }
-        let mut headers = self.headers(file, &piece)?;
+        let mut headers = self.describe(job, &piece)?.headers;
         headers.extend(self.original(file));
         headers.push((
             "x-amz-checksum-sha256".to_owned(),
@@ -265,7 +266,7 @@ impl<'a> Transfer<'a> {
         let first = self
             .read(&mut reader, part_bytes)?
             .expect("a file has a first piece");
-        let mut upload = PartUpload::begin(self.target, &file.name, self.headers(file, &first)?)?;
+        let mut upload = PartUpload::begin(self.target, &file.name, self.describe(job, &first)?)?;
         let rest = std::iter::from_fn(|| self.read(&mut reader, part_bytes).transpose());
         let parts = [Ok(first.bytes)]
             .into_iter()
@@ -287,43 +288,28 @@ impl<'a> Transfer<'a> {
         Ok(piece)
     }
 
-    /// The bucket has the bytes. Tags change at another store without a new date, so they are compared each time.
+    /// The bucket has the bytes.
     fn keep(&self, file: &SourceFile, sha256: String) -> Result<()> {
-        let mut outcome = Outcome::Unchanged;
-        if let Some(bucket) = self.source.bucket()
-            && let Some(tags) = bucket.tags(file)?
-        {
-            let path = self.target.location.path_of(&file.name);
-            if tags
-                != tags::get(self.target.client, &path, None)
-                    .context("reading its tags in the bucket")?
-            {
-                outcome = Outcome::Retagged;
-                if !self.is_dry {
-                    tags::put(self.target.client, &path, &tags).map_err(of_object)?;
-                }
-            }
-        }
+        let outcome = match self.attributes.follow_tags(file, self.is_dry)? {
+            true => Outcome::Retagged,
+            false => Outcome::Unchanged,
+        };
         self.note(&file.name, sha256, outcome)
     }
 
-    fn headers(&self, file: &SourceFile, first: &Piece) -> Result<Vec<(String, String)>> {
-        let mut headers = first.headers.clone();
-        // The bucket's default retention would count from now, and could never be shortened.
-        if self.target.carries_over {
-            headers.extend_from_slice(&first.retention);
+    /// In a dry run: counts a file as sent, unless its attributes could not be kept.
+    fn rehearse(&self, job: &Job, sha256: String) -> Result<()> {
+        self.describe(job, &Piece::default())?;
+        self.note(&job.file.name, sha256, job.sent(job.file.length))
+    }
+
+    fn describe(&self, Job { file, stored, .. }: &Job, first: &Piece) -> Result<Described> {
+        let mut described = self.attributes.of(file, first, stored.as_ref())?;
+        if self.source.bucket().is_some() {
+            let stamp = stamp(file, self.target.carries_over);
+            described.headers.push((SOURCE_STAMP.to_owned(), stamp));
         }
-        if let Some(bucket) = self.source.bucket() {
-            let tags = bucket.tags(file)?.unwrap_or_default();
-            if !tags.is_empty() {
-                headers.push(("x-amz-tagging".to_owned(), tags::header(&tags)));
-            }
-            headers.push((
-                SOURCE_STAMP.to_owned(),
-                stamp(file, self.target.carries_over),
-            ));
-        }
-        Ok(headers)
+        Ok(described)
     }
 
     /// The headers with which an object keeps its ETag and its date.

@@ -1,7 +1,7 @@
 //! A bucket of any S3 store as a source. It is only read.
 
 use super::failures::{Failures, concerns_all_objects, of_object};
-use super::left_behind::LeftBehind;
+use super::left_behind::{Carried, LeftBehind};
 use super::{Coding, Piece, SourceFile, SourceOptions, content_headers};
 use crate::findings::{FileProblem, Findings, Kind};
 use crate::tags::{self, Tag};
@@ -60,17 +60,22 @@ impl SourceBucket {
 
     /// Whether writing there changes this source.
     pub(crate) fn overlaps(&self, client: &S3Client, target: &Location) -> bool {
+        self.is_in(client) && self.location.overlaps(target)
+    }
+
+    /// Whether it has an address in common with that client's store.
+    pub(crate) fn is_in(&self, client: &S3Client) -> bool {
         let endpoints = self.client.endpoint().endpoints();
-        endpoints.overlaps(client.endpoint().endpoints()) && self.location.overlaps(target)
+        endpoints.overlaps(client.endpoint().endpoints())
     }
 
     /// Sentences about what an import of this bucket does not bring along.
-    pub(crate) fn left_behind(&self, carries_over: bool) -> Vec<String> {
+    pub(crate) fn left_behind(&self, carried: Carried) -> Vec<String> {
         self.left_behind
-            .report(&self.client, &self.location.bucket, carries_over)
+            .report(&self.client, &self.location.bucket, carried)
     }
 
-    /// In order. A store that does not know tags has none. `None`: it does not say, as in a public bucket.
+    /// In order. A store that does not know tags has none. `None`: it does not understand the request.
     pub(crate) fn tags(&self, file: &SourceFile) -> Result<Option<Vec<Tag>>> {
         let path = self.location.path_of(&file.name);
         let request = |time| {
@@ -88,7 +93,12 @@ impl SourceBucket {
                 Some(it) if it.status.as_u16() == 501 || it.code == "NoSuchTagSet" => {
                     return Ok(Some(Vec::new()));
                 }
-                Some(it) if matches!(it.status.as_u16(), 400 | 403 | 405) => it.to_string(),
+                Some(it) if matches!(it.status.as_u16(), 400 | 405) => it.to_string(),
+                Some(it) if it.status.as_u16() == 403 => {
+                    return Err(Kind::Unreadable.because(
+                        "you may not read its tags. Allow s3:GetObjectTagging at the source, or add --leave-behind tags",
+                    ));
+                }
                 _ => return Err(of_object(error, "its tags")),
             },
         };
@@ -188,6 +198,7 @@ impl SourceBucket {
         Ok(Piece {
             headers: content_headers::kept(&answer.headers),
             retention: retention(&answer.headers).unwrap_or_default(),
+            named_key: content_headers::named_key(&answer.headers),
             bytes: answer.body,
             md5,
         })

@@ -7,6 +7,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{HeaderMap, HeaderValue};
+use types::encryption::{CLUSTER_KEY, key_name};
+
+pub(crate) type Headers = Vec<(String, String)>;
+
+pub(crate) const NAMED_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 
 /// What an object keeps beside `x-amz-meta-*`.
 const CONTENT_HEADERS: [&str; 7] = [
@@ -22,7 +27,7 @@ const CONTENT_HEADERS: [&str; 7] = [
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 /// The content headers and the metadata.
-pub(super) fn kept(headers: &HeaderMap) -> Vec<(String, String)> {
+pub(crate) fn kept(headers: &HeaderMap) -> Headers {
     let mut kept = Vec::new();
     for name in headers.keys() {
         let is_metadata = name.as_str().starts_with("x-amz-meta-");
@@ -43,6 +48,26 @@ pub(super) fn kept(headers: &HeaderMap) -> Vec<(String, String)> {
         kept.push((name.to_string(), value));
     }
     kept
+}
+
+/// The headers that give a new object the same named key. Empty if the object has none that protects it.
+pub(crate) fn named_key(headers: &HeaderMap) -> Headers {
+    let text = |name: &str| {
+        Some((
+            name.to_owned(),
+            headers.get(name)?.to_str().ok()?.to_owned(),
+        ))
+    };
+    if !text(NAMED_KEY).is_some_and(|(_, key)| can_be_disabled(&key)) {
+        return Vec::new();
+    }
+    let names = headers.keys().map(|name| name.as_str());
+    let names = names.filter(|name| name.starts_with("x-amz-server-side-encryption"));
+    names.filter_map(text).collect()
+}
+
+pub(crate) fn can_be_disabled(key: &str) -> bool {
+    key_name(key).is_some_and(|name| name != CLUSTER_KEY)
 }
 
 /// Whether the cluster will return one of these headers in another spelling. It decodes metadata again.

@@ -16,12 +16,23 @@ pub(crate) struct Setting {
     pub(crate) what: &'static str,
 }
 
+/// What an import has brought along.
+#[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "each is chosen by itself")]
+pub(crate) struct Carried {
+    /// All that `--carry-over` brings.
+    pub(crate) history: bool,
+    pub(crate) tags: bool,
+    pub(crate) locks: bool,
+    pub(crate) named_keys: bool,
+}
+
 /// `--carry-over` sets these before the objects.
 const EARLY: [Setting; 2] = [
     setting(
         "versioning",
         "<Status>",
-        "old versions of objects, and the setting for versioning",
+        "old versions of objects, with their locks",
     ),
     setting("object-lock", "Enabled", "the setting for object lock"),
 ];
@@ -102,15 +113,14 @@ impl LeftBehind {
         self.unknown_tags.get_or_init(|| why);
     }
 
-    pub(super) fn report(
-        &self,
-        client: &S3Client,
-        bucket: &str,
-        carries_over: bool,
-    ) -> Vec<String> {
+    pub(super) fn report(&self, client: &S3Client, bucket: &str, carried: Carried) -> Vec<String> {
         let mut report = vec![ALWAYS.to_owned()];
-        report.extend((!carries_over).then(|| UNLESS_CARRIED_OVER.to_owned()));
-        let is_carried = |header: &str| carries_over && header.starts_with("x-amz-object-lock-");
+        report.extend((!carried.history).then(|| UNLESS_CARRIED_OVER.to_owned()));
+        report.extend((!carried.tags).then(|| "tags of objects, if any".to_owned()));
+        let is_carried = |header: &str| {
+            carried.locks && header.starts_with("x-amz-object-lock-")
+                || carried.named_keys && header == "x-amz-server-side-encryption"
+        };
         let seen = self
             .headers
             .iter()
@@ -127,7 +137,9 @@ impl LeftBehind {
                 "tags of objects, if any; the source does not say: {why}"
             ));
         }
-        let settings = EARLY.into_iter().chain(LATE).filter(|_| !carries_over);
+        let early = EARLY.into_iter();
+        let early = early.filter(|it| !(carried.locks && it.parameter == "object-lock"));
+        let settings = early.chain(LATE).filter(|_| !carried.history);
         for Setting {
             parameter,
             sign,

@@ -3,7 +3,7 @@
 //! Neither has snapshots. So a scan notes the *revision* of each file, and reading fails if the file has another one.
 
 pub(super) mod bucket;
-mod content_headers;
+pub(super) mod content_headers;
 pub(super) mod failures;
 mod folder;
 pub(super) mod left_behind;
@@ -92,6 +92,8 @@ pub(super) struct Piece {
     pub(super) headers: Vec<(String, String)>,
     /// The same for its retention.
     pub(super) retention: Vec<(String, String)>,
+    /// And for its named key.
+    pub(super) named_key: Vec<(String, String)>,
     /// The MD5 of the whole file, if its store knows that.
     md5: Option<Vec<u8>>,
 }

@@ -3,16 +3,15 @@
 //! ```text
 //! settings.rs   versioning and object lock before the objects, all other settings after them
 //! versions.rs   lists the versions of each key, at either store
-//! locks.rs      retention and legal hold of one version
 //! ```
 //!
 //! Versions have new ids here, so they are known by ETag and date. A key gets its versions in their order, and only those
 //! after the last one that it has.
 
-mod locks;
 mod settings;
 mod versions;
 
+use super::locks;
 use super::round::Import;
 use super::transfer::{Job, Totals, Transfer};
 use crate::findings::Findings;
@@ -89,10 +88,9 @@ impl<'a> CarryOver<'a> {
             if settings.has_locks && !import.is_dry {
                 let paired = pairs(&theirs, &self.stored(&theirs.key)?);
                 for (theirs, ours) in paired.filter_map(|(theirs, ours)| Some((theirs, ours?))) {
-                    findings.catch(
-                        &theirs.key,
-                        locks::copy((self.source, theirs), (&import.target, &ours)),
-                    )?;
+                    let versions = Some((&*theirs.version_id, &*ours.version_id));
+                    let copied = locks::copy(self.source, &import.target, &theirs.key, versions);
+                    findings.catch(&theirs.key, copied)?;
                 }
             }
             Ok(())
