@@ -18,6 +18,8 @@ use messages::metadata::MetadataError;
 use messages::records::RecordState;
 use messages::{Destructions, MetadataService};
 use serde_json::json;
+use types::ObjectKey;
+use types::spelling::unicode_forms;
 
 #[derive(clap::Args)]
 #[group(id = "where")]
@@ -113,10 +115,12 @@ async fn places(
     Ok(places)
 }
 
-pub fn locate(options: &WhereOptions) -> Result<()> {
-    let cluster = &options.cluster;
+/// A kind of place, the place, the key there, and a note.
+type Row = (&'static str, String, String, String);
+
+fn rows_of(cluster: &Cluster, object: &ObjectArg) -> Result<Vec<Row>> {
     let buckets = cluster.ask(all_buckets)?;
-    let record = options.object.record(&buckets, None)?;
+    let record = object.record(&buckets, None)?;
     let Whereabouts { copies, equals } = cluster.ask(async |servers: &RemoteMetadata| {
         Whereabouts::of(servers, &buckets, &record, None).await
     })?;
@@ -140,6 +144,19 @@ pub fn locate(options: &WhereOptions) -> Result<()> {
                     .map(|(kind, place, note)| (kind, place, key.as_str().to_owned(), note)),
             );
         }
+    }
+    Ok(rows)
+}
+
+pub fn locate(options: &WhereOptions) -> Result<()> {
+    let (cluster, mut rows) = (&options.cluster, Vec::new());
+    let forms = unicode_forms(options.object.key.as_str()).into_iter();
+    for key in forms.filter_map(|form| ObjectKey::try_from(form).ok()) {
+        let bucket = options.object.bucket.clone();
+        let mut found = rows_of(cluster, &ObjectArg { bucket, key })?;
+        let known: std::collections::HashSet<&Row> = rows.iter().collect();
+        found.retain(|row| !known.contains(row));
+        rows.extend(found);
     }
     if cluster.json {
         let places = rows.iter().map(|(kind, place, key, note)| json!({ "kind": kind, "place": place, "key": key, "note": note }));
