@@ -17,8 +17,8 @@ MIB = 1 << 20
 def start(*words, scheme="http", **options):
     command = [os.environ["STRONGROOM_BIN"], "dataset", *map(str, words)]
     environment = os.environ | {"AWS_ENDPOINT_URL": endpoint(scheme)}
-    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-    return subprocess.Popen(command, env=environment, text=True, **pipes, **options)
+    pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    return subprocess.Popen(command, env=environment, text=True, **(pipes | options))
 
 
 def dataset(*words, code=0, **options):

@@ -102,7 +102,9 @@ def test_a_secret_version_crosses_on_damaged_media(halls):
     assert "corpus" not in str(b.s3.list_buckets())
 
     b.use("secret")
-    assert "--packs 0" in b.run("strongroom dataset import /media/two s3://corpus", code=1)
+    second = "strongroom dataset import /media/two s3://corpus"
+    assert "your key: GEHEIM" in b.run(second, code=1)
+    assert "--packs 0" in b.run(f"{second} --create", code=1)
     assert b.state("corpus") == {}
     b.run(importing)
     assert b.state("corpus--v3") == b.state("corpus") == a.state("corpus--v3")
