@@ -32,6 +32,7 @@ mod matching;
 mod new_bucket;
 mod pace;
 mod redact;
+mod scratch_file;
 mod source;
 mod spool;
 mod staging;

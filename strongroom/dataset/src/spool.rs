@@ -1,18 +1,16 @@
 //! Sorts any number of records by a text, in bounded memory.
 //!
-//! Full runs go to a temporary file without a name, which is gone when the program ends in whatever way. Reading merges
-//! them, with a small buffer for each.
+//! Full runs go to a [`ScratchFile`]. Reading merges them, with a small buffer for each.
 
+use super::scratch_file::{FRAME_BYTES, ScratchFile, ScratchReader};
 use anyhow::{Context, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, Read};
 use std::marker::PhantomData;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use types::codec;
 
 /// Of one run in memory. A billion names make some 20 000 runs.
@@ -34,7 +32,7 @@ pub(super) struct Spool<T> {
 
 /// Records in the order of the bytes of their texts, as S3 lists keys.
 pub(super) struct Sorted<T> {
-    file: File,
+    file: ScratchFile,
     runs: Vec<Range<u64>>,
     of: PhantomData<fn() -> T>,
 }
@@ -46,7 +44,7 @@ impl<T: Serialize + DeserializeOwned> Spool<T> {
             run_bytes: 0,
             max_run_bytes: RUN_BYTES,
             sorted: Sorted {
-                file: tempfile::tempfile().context(TEMPORARY)?,
+                file: ScratchFile::new().context(TEMPORARY)?,
                 runs: Vec::new(),
                 of: PhantomData,
             },
@@ -71,18 +69,20 @@ impl<T: Serialize + DeserializeOwned> Spool<T> {
 
     fn write_run(&mut self) -> io::Result<()> {
         self.run.sort_unstable();
-        let start = self.sorted.runs.last().map_or(0, |run| run.end);
-        let (mut file, mut end) = (io::BufWriter::new(&self.sorted.file), start);
+        let file = &mut self.sorted.file;
+        let (start, mut waiting) = (file.end(), Vec::new());
         for (text, value) in self.run.drain(..) {
             for field in [text.as_bytes(), &value] {
                 let length = u32::try_from(field.len()).map_err(io::Error::other)?;
-                file.write_all(&length.to_le_bytes())?;
-                file.write_all(field)?;
-                end += 4 + u64::from(length);
+                waiting.extend_from_slice(&length.to_le_bytes());
+                waiting.extend_from_slice(field);
+            }
+            if waiting.len() >= 16 * FRAME_BYTES {
+                file.append(&std::mem::take(&mut waiting))?;
             }
         }
-        file.flush()?;
-        self.sorted.runs.push(start..end);
+        file.append(&waiting)?;
+        self.sorted.runs.push(start..file.end());
         self.run_bytes = 0;
         Ok(())
     }
@@ -90,7 +90,7 @@ impl<T: Serialize + DeserializeOwned> Spool<T> {
 
 impl<T: DeserializeOwned> Sorted<T> {
     pub(super) fn iter(&self) -> Result<Records<'_, T>> {
-        let reader = |range: &Range<u64>| BufReader::new(Run(&self.file, range.clone()));
+        let reader = |range: &Range<u64>| self.file.reader(range.clone());
         let mut records = Records {
             runs: self.runs.iter().map(reader).collect(),
             heads: BinaryHeap::new(),
@@ -105,7 +105,7 @@ impl<T: DeserializeOwned> Sorted<T> {
 
 /// Sorted records that are being read.
 pub(super) struct Records<'s, T> {
-    runs: Vec<BufReader<Run<'s>>>,
+    runs: Vec<ScratchReader<'s>>,
     /// The next record of each run, with the run.
     heads: BinaryHeap<Reverse<(Record, usize)>>,
     of: PhantomData<fn() -> T>,
@@ -147,19 +147,6 @@ impl<T: DeserializeOwned> Iterator for Records<'_, T> {
             self.advance(run)
                 .and_then(|()| Ok((text, codec::decode(&value)?))),
         )
-    }
-}
-
-/// The part of the file that a run has left.
-struct Run<'f>(&'f File, Range<u64>);
-
-impl Read for Run<'_> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let left = usize::try_from(self.1.end - self.1.start).unwrap_or(usize::MAX);
-        let length = into.len().min(left);
-        let read = self.0.read_at(&mut into[..length], self.1.start)?;
-        self.1.start += read as u64;
-        Ok(read)
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) const GROUPS: &[Group] = &[
         heading: "Data sets (for stewards)",
         commands: &[
             ("dataset", &[
-                "import /mnt/delivery s3://corpus --checksums /mnt/delivery/SHA256SUMS --tag v1",
+                "import /mnt/delivery s3://corpus --create --tag v1",
                 "tag s3://corpus v2",
                 "diff s3://corpus v1 v2",
                 "replicate s3://corpus --to hall-b --target-endpoint https://s3.hall-b:9443 --target-profile hall-b",

@@ -3,19 +3,19 @@
 //! Its manifests are read as one list, against which the import verifies each file. This module finds what that cannot
 //! show: a manifest that lacks files which another one has, and a payload that is not as large as `bag-info.txt` says.
 
+use super::Reading;
 use super::algorithm::{ALGORITHMS, NAMES};
 use super::lines::Dialect;
-use super::{Reading, describe, read_file};
+use super::list_file::ListFile;
 use crate::findings::{Findings, Kind};
 use crate::folded_name::unpadded;
 use crate::listed_sum::ListedSum;
 use crate::source::{Source, SourceFile};
 use crate::spool::{Sorted, Spool};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use host::files::MAX_TEXT_BYTES;
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufReader, Read, Seek, Write};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use types::size::MIB;
@@ -57,9 +57,10 @@ impl Bag {
 
     /// The bag that the source is, if it is one.
     pub(super) fn of_source(source: &Arc<Source>) -> Result<Option<Self>> {
-        let is_bag = source
-            .folder()
-            .map_or_else(|| is_declared(source), |it| Ok(Self::is_in(it)))?;
+        let is_bag = match source.folder() {
+            Some(folder) => Self::is_in(folder),
+            None => !source.objects_named(&[DECLARATION.to_owned()])?.is_empty(),
+        };
         Ok(is_bag.then(|| Self::new(source, source.folder(), None)))
     }
 
@@ -99,12 +100,13 @@ impl Bag {
                 listed.push(plain_name(&sum.name).to_owned(), &manifests.len())?;
                 each(sum)
             };
-            let entries =
-                read_file(&file, dialect, &mut note).with_context(|| self.reading(&name))?;
+            let entries = file
+                .read(dialect, &mut note)
+                .with_context(|| self.reading(&name))?;
             if entries == 0 {
                 problems.push(name.clone(), &empty_manifest())?;
             }
-            let description = describe(&file, &name)?;
+            let description = file.describe(&name)?;
             manifests.push(Manifest {
                 name,
                 description,
@@ -131,7 +133,11 @@ impl Bag {
                 );
                 each(sum)
             };
-            if read_file(&file, dialect, &mut tag).with_context(|| self.reading(&name))? == 0 {
+            if file
+                .read(dialect, &mut tag)
+                .with_context(|| self.reading(&name))?
+                == 0
+            {
                 problems.push(name, &empty_manifest())?;
             }
         }
@@ -174,29 +180,22 @@ impl Bag {
     }
 
     /// A tag file, or a temporary copy of it. `None`: the bag does not have it.
-    fn open(&self, survey: &Survey, name: &str) -> Result<Option<File>> {
+    fn open(&self, survey: &Survey, name: &str) -> Result<Option<ListFile>> {
         let open = || -> Result<_> {
             if let Some(folder) = &self.folder {
                 let path = folder.join(name);
-                return Ok(path.is_file().then(|| File::open(path)).transpose()?);
+                return Ok(path.is_file().then(|| ListFile::at(&path)).transpose()?);
             }
-            let Some(object) = survey.tag_files.get(name) else {
-                return Ok(None);
-            };
-            let (mut copy, mut reader) =
-                (tempfile::tempfile()?, self.source.reader(object, &[], &[]));
-            while let Some(piece) = reader.next(8 * MIB)? {
-                copy.write_all(&piece.bytes)?;
-            }
-            reader.finish()?;
-            copy.rewind()?;
-            Ok(Some(copy))
+            let object = survey.tag_files.get(name);
+            object
+                .map(|it| ListFile::copy_of(&self.source, it))
+                .transpose()
         };
         open().with_context(|| self.reading(name))
     }
 
     fn text(&self, survey: &Survey, name: &str) -> Result<Option<String>> {
-        let text = self.open(survey, name)?.map(tag_text).transpose();
+        let text = self.open(survey, name)?.as_ref().map(tag_text).transpose();
         text.with_context(|| self.reading(name))
     }
 
@@ -213,23 +212,10 @@ impl Bag {
 /// How the bag in a folder writes names.
 pub(super) fn dialect_in(folder: &Path) -> Result<Dialect> {
     let path = folder.join(DECLARATION);
-    let read = || tag_text(File::open(&path)?);
+    let read = || tag_text(&ListFile::at(&path)?);
     Ok(dialect(
         &read().with_context(|| format!("reading {}", path.display()))?,
     ))
-}
-
-/// Whether a bucket has the declaration. Keys are listed in order, so the listing ends at its place.
-fn is_declared(source: &Source) -> Result<bool> {
-    let mut answer = None;
-    let walked = source.walk(&Findings::new()?, &mut |file| {
-        if file.name.as_str() < DECLARATION {
-            return Ok(());
-        }
-        answer = Some(file.name == DECLARATION);
-        bail!("the listing has gone far enough")
-    });
-    answer.map_or_else(|| walked.map(|_| false), Ok)
 }
 
 fn manifest_names(kind: &str) -> impl Iterator<Item = String> {
@@ -269,9 +255,9 @@ fn compare_manifests(
 }
 
 /// Tag files may be in any encoding, and the values that count here are ASCII.
-fn tag_text(file: File) -> Result<String> {
+fn tag_text(file: &ListFile) -> Result<String> {
     let mut bytes = Vec::new();
-    TextReader::new(BufReader::new(file))?
+    TextReader::new(file.bytes()?)?
         .take(MAX_TEXT_BYTES + 1)
         .read_to_end(&mut bytes)?;
     ensure!(

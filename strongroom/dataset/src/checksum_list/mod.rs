@@ -6,6 +6,8 @@
 //! hashdeep.rs   hashdeep
 //! certutil.rs   certutil of Windows
 //! bag.rs        the manifests of a BagIt bag together, and what else a bag promises
+//! top.rs        the lists at the top of a delivery, such as SHA256SUMS
+//! list_file.rs  a list in a folder or in a bucket, as a file
 //! algorithm.rs  the algorithms that lists may use
 //! ```
 //!
@@ -16,9 +18,11 @@ mod bag;
 mod certutil;
 mod hashdeep;
 mod lines;
+mod list_file;
 mod table;
 #[cfg(test)]
 mod tests;
+mod top;
 
 use super::findings::{Findings, Kind};
 use super::listed_sum::ListedSum;
@@ -27,19 +31,18 @@ use super::spool::{Sorted, Spool};
 use algorithm::{ALGORITHMS, parse_sum};
 use anyhow::{Context, Result, ensure};
 use bag::Bag;
-use gateway::BodyHasher;
 use lines::Dialect;
+use list_file::ListFile;
 use parking_lot::Mutex;
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Seek};
+use std::fs;
+use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use types::attributes::ChecksumAlgorithm::Sha256;
-use types::text::TextReader;
+use top::TopLists;
 
 const NO_CHECKSUMS: &str = "it has no checksums";
 
-/// One list, or the manifests of a bag.
+/// One list, the lists at the top of the source, or the manifests of a bag.
 pub(super) struct ChecksumList {
     origin: Origin,
     /// Each round of an import reads the list again.
@@ -54,6 +57,7 @@ enum Origin {
         own_name: Option<String>,
     },
     Bag(Bag),
+    Top(TopLists),
 }
 
 /// What reading a list has found, beside its checksums.
@@ -66,11 +70,14 @@ struct Reading {
 }
 
 impl ChecksumList {
-    /// The list that the user has `named`, or else that of the bag which the source is.
+    /// The list that the user has `named`, or else those that the source brings along.
     pub(super) fn find(named: Option<&Path>, source: &Arc<Source>) -> Result<Option<Self>> {
         let origin = match named {
             Some(path) => Some(Origin::of_path(path, source)?),
-            None => Bag::of_source(source)?.map(Origin::Bag),
+            None => match Bag::of_source(source)? {
+                Some(bag) => Some(Origin::Bag(bag)),
+                None => TopLists::of_source(source)?.map(Origin::Top),
+            },
         };
         Ok(origin.map(|origin| Self {
             origin,
@@ -81,14 +88,12 @@ impl ChecksumList {
     pub(super) fn read(&self, each: &mut dyn FnMut(ListedSum) -> Result<()>) -> Result<()> {
         let reading = match &self.origin {
             Origin::Bag(bag) => bag.read(each)?,
+            Origin::Top(lists) => lists.read(each)?,
             Origin::File { path, dialect, .. } => {
                 let mut read = || {
-                    let file = File::open(path)?;
-                    ensure!(read_file(&file, *dialect, each)? > 0, NO_CHECKSUMS);
-                    describe(
-                        &file,
-                        &path.file_name().unwrap_or_default().to_string_lossy(),
-                    )
+                    let file = ListFile::at(path)?;
+                    ensure!(file.read(*dialect, each)? > 0, NO_CHECKSUMS);
+                    file.describe(&path.file_name().unwrap_or_default().to_string_lossy())
                 };
                 Reading {
                     description: read().with_context(|| format!("reading {}", path.display()))?,
@@ -120,6 +125,7 @@ impl ChecksumList {
     pub(super) fn need_not_have(&self, name: &str) -> bool {
         match &self.origin {
             Origin::Bag(bag) => !bag.has_in_payload(name),
+            Origin::Top(lists) => lists.has(name) || lists.is_signed_by(name),
             Origin::File { .. } => self.is_itself(name),
         }
     }
@@ -128,13 +134,18 @@ impl ChecksumList {
     pub(super) fn scope(&self) -> &'static str {
         match self.origin {
             Origin::Bag(_) => "all files in data/ match",
+            Origin::Top(_) => "all listed files match",
             Origin::File { .. } => "all files match",
         }
     }
 
     /// A list cannot have its own checksum, although `sha256sum * > SUMS` writes one.
     pub(super) fn is_itself(&self, name: &str) -> bool {
-        matches!(&self.origin, Origin::File { own_name: Some(own), .. } if own == name)
+        match &self.origin {
+            Origin::File { own_name, .. } => own_name.as_deref() == Some(name),
+            Origin::Top(lists) => lists.has(name),
+            Origin::Bag(_) => false,
+        }
     }
 
     /// Its name and its own SHA-256 as it was read, for the description of a version.
@@ -181,35 +192,6 @@ impl Origin {
             path,
         })
     }
-}
-
-/// Returns the number of its checksums.
-fn read_file(
-    file: &File,
-    dialect: Dialect,
-    each: &mut dyn FnMut(ListedSum) -> Result<()>,
-) -> Result<u64> {
-    let open = || {
-        let mut file = file;
-        file.rewind()?;
-        Ok(BufReader::new(TextReader::new(BufReader::new(file))?))
-    };
-    read_list(open, dialect, each)
-}
-
-fn describe(mut file: &File, name: &str) -> Result<String> {
-    file.rewind()?;
-    let (mut file, mut hasher) = (
-        BufReader::new(file),
-        BodyHasher::new(&[Sha256]).without_md5(),
-    );
-    while let bytes @ [_, ..] = file.fill_buf()? {
-        hasher.update(bytes);
-        let length = bytes.len();
-        file.consume(length);
-    }
-    let sum = hex::encode(&hasher.finish().of(Sha256).value);
-    Ok(format!("{name} (SHA-256 {sum})"))
 }
 
 /// Finds the form of a list by its first lines, and reads it.

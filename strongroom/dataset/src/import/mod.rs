@@ -74,7 +74,7 @@ pub(super) struct Options {
     target: Location,
     #[command(flatten)]
     create: CreateOption,
-    /// The supplier's checksums: from sha256sum, md5sum, hashdeep, certutil, PowerShell or a spreadsheet. A BagIt bag brings its own
+    /// The supplier's checksums: from sha256sum, md5sum, hashdeep, certutil, PowerShell or a spreadsheet [default: a BagIt bag's manifests, or a SHA256SUMS at the top of the source]
     #[arg(long, value_name = "FILE")]
     checksums: Option<PathBuf>,
     /// Name this version, such as v1, if everything matches
@@ -167,7 +167,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         !options.keep_empty_folders || source.folder().is_some(),
         "--keep-empty-folders is for a folder; the empty objects of a bucket are always copied"
     );
-    // A store that moves with all its history is copied as it is. Only a version makes a claim about a bag.
+    // A store that moves with all its history is copied as it is. Only a version makes a claim about its lists.
     let list = match options.carry_over && options.tag.is_none() {
         true => None,
         false => ChecksumList::find(options.checksums.as_deref(), &source)?,
@@ -498,6 +498,7 @@ fn print_summary(
             "erased_files": totals.erased_files,
             "only_in_bucket": round.leftover_count,
             "problems": problems,
+            "checksums": import.list.map(ChecksumList::describe),
             "dry_run": import.is_dry,
             "left_behind": left_behind,
             "named": named.map(|version| &version.name),

@@ -18,7 +18,6 @@ pub(crate) struct Setting {
 
 /// What an import has brought along.
 #[derive(Clone, Copy)]
-#[expect(clippy::struct_excessive_bools, reason = "each is chosen by itself")]
 pub(crate) struct Carried {
     /// All that `--carry-over` brings.
     pub(crate) history: bool,

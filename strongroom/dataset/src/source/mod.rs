@@ -13,7 +13,7 @@ use super::findings::{EXCLUDED, Findings, Kind};
 use super::folded_name::fold;
 use super::listed_sum::{ListHasher, ListedSum};
 use super::spool::{Sorted, Spool};
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use bucket::SourceBucket;
 use bytes::Bytes;
 use folder::Folder;
@@ -204,6 +204,25 @@ impl Source {
             digest,
             unknown: unknown.finish()?,
         })
+    }
+
+    /// Those of some names that a bucket has. Keys are listed in order, so the listing ends behind the last name.
+    pub(super) fn objects_named(&self, names: &[String]) -> Result<Vec<SourceFile>> {
+        let (last, mut found, mut is_behind) = (names.iter().max(), Vec::new(), false);
+        let walked = self.walk(&Findings::new()?, &mut |file| {
+            is_behind = Some(&file.name) >= last;
+            if names.contains(&file.name) {
+                found.push(file);
+            }
+            if is_behind {
+                bail!("the listing has gone far enough");
+            }
+            Ok(())
+        });
+        match walked {
+            Err(error) if !is_behind => Err(error),
+            _ => Ok(found),
+        }
     }
 
     /// What [`Scan::digest`] would be now.

@@ -69,7 +69,7 @@ function line(it) {
 }
 
 function result({ delivery, is_running, progress, findings, finding_count, notes, summary, failure }) {
-  const { bucket, tag, checksums } = delivery
+  const { bucket, tag } = delivery
   const [level, title] = is_running
     ? ['info', `Importing into ${bucket}`]
     : failure
@@ -106,8 +106,8 @@ function result({ delivery, is_running, progress, findings, finding_count, notes
             `${isDone && delivery.delete ? 'Not in the folder, so deleted unless left out' : 'Only in the bucket'}: ${count(totals.only_in_bucket)}.`,
           ),
         isDone &&
-          !checksums &&
-          h('p', {}, 'Unless it is a BagIt bag, nothing shows that the supplier’s folder is complete.'),
+          summary?.checksums === null &&
+          h('p', {}, 'There is no list of checksums, so nothing shows that the supplier’s folder is complete.'),
         [...notes, ...(totals?.left_behind ?? []).map((it) => `Left behind: ${it}`)].map((it) =>
           h('p', {}, visible(it)),
         ),
@@ -195,7 +195,7 @@ export function delivery(_, values) {
         submit,
         path('folder', 'Folder', { required: true, hint: 'On the machine that runs the console' }),
         path('checksums', 'The supplier’s checksums', {
-          hint: 'The whole path of a file such as SHA256SUMS, or of a table',
+          hint: 'The whole path of a list or a table. A SHA256SUMS in the folder is used by itself',
         }),
         field(values, 'bucket', 'Data set', {
           required: true,
