@@ -49,7 +49,9 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
 
         def confirm(here, there, version, code=0):
             medium = f"{there.name}-{version}"
-            there.run(f"strongroom dataset import {medium} s3://corpus --create --receipt got.json", code)
+            there.run(
+                f"strongroom dataset import {medium} s3://corpus --create --receipt got.json", code
+            )
             here.run("strongroom dataset confirm s3://corpus got.json")
 
         def publish(version):

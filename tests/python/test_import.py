@@ -299,7 +299,7 @@ def test_a_bucket_comes_with_metadata_and_tags(s3, bucket):
 
     s3.delete_object_tagging(Bucket=source, Key="p/large")
     s3.put_object(Bucket=source, Key="p/a +ä", Body=b"1", Tagging="a%20b=c%2Bd")
-    summary, _ = run_import(*words, "v2")
+    summary, _ = run_import(*words, "v2", "--delete")
     assert (summary["sent_bytes"], summary["retagged_files"]) == (1, 1)
     changes = json.loads(dataset("diff", bucket, "v1", "v2", "--json"))
     assert {it["key"]: it["what"] for it in changes} == {"a +ä": ["metadata"], "large": ["tags"]}

@@ -30,7 +30,7 @@ def old(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Oth
         yield store
 
 
-def test_tags_that_may_not_be_read_are_left_behind(s3: Any, bucket: str, old: OtherStore) -> None:
+def test_unreadable_tags_stay_behind_if_asked(s3: Any, bucket: str, old: OtherStore) -> None:
     def tags(key: str) -> int:
         return len(s3.get_object_tagging(Bucket=bucket, Key=key)["TagSet"])
 
@@ -41,7 +41,8 @@ def test_tags_that_may_not_be_read_are_left_behind(s3: Any, bucket: str, old: Ot
     assert not says_so(run_import(*SOURCE, bucket)[0])
     old.objects["late"] = b"2"
     old.quirk = lambda it: refusal(403, "AccessDenied") if "tagging" in it.query else None
-    assert says_so(run_import(*SOURCE, bucket, "--tag", "v1")[0])
+    assert run_import(*SOURCE, bucket, code=1)[1] == dict.fromkeys(old.objects, "unreadable")
+    assert says_so(run_import(*SOURCE, bucket, "--tag", "v1", "--leave-behind", "tags")[0])
     assert contents(s3, f"{bucket}--v1") == old.objects
     assert (tags("early"), tags("late")) == (1, 0)
 
@@ -49,6 +50,15 @@ def test_tags_that_may_not_be_read_are_left_behind(s3: Any, bucket: str, old: Ot
     assert "InvalidToken" in dataset("import", *SOURCE, bucket, code=1)
     old.quirk = lambda _: None
     assert run_import(*SOURCE, bucket)[0]["retagged_files"] == 1
+
+
+def test_a_store_that_hides_its_locks_is_refused(s3: Any, bucket: str, old: OtherStore) -> None:
+    old.objects["a"] = b"1"
+    old.quirk = lambda it: refusal(403, "AccessDenied") if "object-lock" in it.query else None
+    assert "--leave-behind locks" in dataset("import", *SOURCE, bucket, code=1)
+    assert contents(s3, bucket) == {}
+    run_import(*SOURCE, bucket, "--leave-behind", "locks")
+    assert contents(s3, bucket) == old.objects
 
 
 def test_objects_arrive_as_stored_whatever_is_packed_on_the_way(

@@ -127,12 +127,9 @@ def test_the_page(minio, run, tmp_path):
     fill(minio, tmp_path)
     copy, switch, prove = BLOCKS[1:4]
     left = re.findall("left behind: (.*)", run(copy))
-    assert set(left) >= {
-        "retention of objects",
-        "old versions of objects, and the setting for versioning",
-        "the setting for object lock",
-        "the bucket's policy",
-    }
+    assert set(left) >= {"old versions of objects, with their locks", "the bucket's policy"}
+    locked = {"Bucket": "corpus", "Key": "train/a b+c%20ä.txt"}
+    assert make_client("http").head_object(**locked)["ObjectLockMode"] == "GOVERNANCE"
     minio.put_object(Bucket="corpus", Key="train/later", Body=b"later")
     minio.delete_object(Bucket="corpus", Key="train/many/7")
     assert "1 sent (5 B)" in run(switch)

@@ -126,7 +126,9 @@ def test_media_survive_kills_at_both_sites(halls, chance):
         (a.desk / version).mkdir()
         exporting = f"strongroom dataset export s3://corpus {version} {version} --to hall-b {since}"
         with_kills(a, exporting, [a], chance)
-        with_kills(b, f"strongroom dataset import {version} s3://corpus --create", [b], chance, look)
+        with_kills(
+            b, f"strongroom dataset import {version} s3://corpus --create", [b], chance, look
+        )
         assert b.state("corpus") == a.state("corpus")
         before = whole[1]
         overwrite(a, "corpus")
