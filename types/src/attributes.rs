@@ -1,6 +1,10 @@
 //! What HEAD and GET return about an object besides its bytes. It is stored encrypted. Unencrypted, it exists only in
 //! gateways and in the metadata server that decrypts it.
 
+mod crc_combine;
+
+pub use crc_combine::CrcCombiner;
+
 use crate::acl::Acl;
 use crate::encryption::ObjectEncryption;
 use crate::id::VersionId;

@@ -5,6 +5,7 @@
 
 pub(crate) mod background;
 pub(crate) mod content_md5;
+#[cfg(test)]
 mod crc_combine;
 pub(crate) mod digest;
 pub(crate) mod multipart;

@@ -10,12 +10,11 @@
 //! from the CRCs of the parts ([`CrcCombiner`]). If a client chooses no algorithm, the object gets a CRC64NVME, as on
 //! S3.
 
-use crate::checksum::crc_combine::CrcCombiner;
 use crate::checksum::digest::BodyHasher;
 use crate::checksum::{self, kind_name};
 use messages::metadata::UploadedPart;
 use s3s::{S3Result, s3_error};
-use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
+use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind, CrcCombiner};
 
 /// The checksum that an upload has chosen.
 pub(crate) type ChecksumChoice = (ChecksumAlgorithm, ChecksumKind);
