@@ -68,6 +68,8 @@ pub enum ApprovalSubject {
     },
     /// Letting data leave for a site.
     Export(ExportScope),
+    /// Taking transfers of a destroyed mirror, or of a destroyed version of a mirror, again.
+    Admit { destroyed: BucketId },
     /// Deleting the object versions whose data is lost.
     GiveUp {
         /// How many objects could not be read.

@@ -327,6 +327,9 @@ pub struct DestructionReceipt {
     /// The sites from which those buckets were received. The media open as long as this cluster has its site key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub received_from: Vec<String>,
+    /// How many keyed marks it has left in buckets, so that its records are refused if they come again.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub marks: u64,
     /// When this receipt was signed.
     pub signed: u64,
 }

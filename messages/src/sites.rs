@@ -190,6 +190,11 @@ service! {
         #[call(Idempotent, by: Operator, audit: Approval, scope: none)]
         fn approve_export(scope: ExportScope) -> bool;
 
+        /// Takes transfers again of the destroyed mirror or version that had this id, as one of two operators. Returns
+        /// whether both have. Needs feature level 11.
+        #[call(Idempotent, by: Operator, audit: Approval, scope: none)]
+        fn admit_destroyed(id: BucketId) -> bool;
+
         /// Withdraws all approvals of a bucket for a site.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn withdraw_exports(bucket: BucketId, site: String) -> ();

@@ -40,6 +40,7 @@ mod item_key;
 pub mod key;
 mod key_derivation;
 pub mod manifest;
+pub mod mark;
 pub mod md5;
 pub mod provider;
 pub mod recovery;

@@ -318,7 +318,7 @@ def test_an_import_leaves_an_erased_record_out_unless_it_is_told(erased):
     assert "left out" in a.run("strongroom dataset import again s3://shards")
     assert RECORD not in read(a, "shards/large.tar")
     (a.desk / "forks/key").write_bytes(RECORD.upper())
-    assert "may be that record" in a.run("strongroom dataset import forks s3://twice")
+    assert "erased" not in a.run("strongroom dataset import forks s3://twice")
     (a.desk / "forks/key").write_bytes(RECORD)
     assert "brought back" in a.run("strongroom dataset import forks s3://twice --bring-back-erased")
     assert read(a, "twice/key") == RECORD

@@ -54,9 +54,19 @@ pub struct Attributes {
     /// Only on the way to a metadata server, which takes it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<Box<WritePurpose>>,
+    /// Only on the way to a metadata server, too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark_check: Option<Box<MarkCheck>>,
 }
 
 impl Attributes {
+    /// Adds checksums for the comparison with marks. They are not stored.
+    pub fn offer_checksums(&mut self, checksums: Vec<Checksum>) {
+        if !checksums.is_empty() {
+            self.mark_check.get_or_insert_default().checksums = checksums;
+        }
+    }
+
     /// The ETag from before any member was erased.
     pub fn first_etag(&self) -> &str {
         self.former_etags().first().unwrap_or(&self.etag)
@@ -98,6 +108,41 @@ impl Erasure {
     pub fn covers(&self, wanted: &std::ops::Range<u64>) -> bool {
         let is_inside = |(first, end): &(u64, u64)| *first <= wanted.start && wanted.end <= *end;
         self.is_whole() || !wanted.is_empty() && self.ranges.iter().any(is_inside)
+    }
+}
+
+/// For the comparison of a new object with its bucket's marks of erased records.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MarkCheck {
+    /// The writer asks to store it even if it is an erased record.
+    pub brings_back: bool,
+    /// Further checksums of all its bytes.
+    pub checksums: Vec<Checksum>,
+}
+
+impl MarkCheck {
+    /// What a gateway computes in a bucket with marks, so that a mark has one of them, whichever client wrote its record.
+    pub const OF_OBJECTS: [ChecksumAlgorithm; 4] = [
+        ChecksumAlgorithm::Crc32,
+        ChecksumAlgorithm::Crc32c,
+        ChecksumAlgorithm::Crc64Nvme,
+        ChecksumAlgorithm::Sha256,
+    ];
+    /// The same for parts. Only CRCs can be combined into those of the object.
+    pub const OF_PARTS: [ChecksumAlgorithm; 3] = [
+        ChecksumAlgorithm::Crc32,
+        ChecksumAlgorithm::Crc32c,
+        ChecksumAlgorithm::Crc64Nvme,
+    ];
+    /// The request header with which a writer asks to bring a record back. Its value is `true`.
+    pub const HEADER: &str = "x-strongroom-bring-back-erased";
+
+    pub fn bringing_back() -> Box<Self> {
+        Box::new(Self {
+            brings_back: true,
+            checksums: Vec::new(),
+        })
     }
 }
 

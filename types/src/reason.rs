@@ -23,6 +23,8 @@ pub enum Reason {
     AccessForNobody,
     /// A gateway does not know `identity` in a batch. Only releases up to 0.3.0 refuse it.
     BatchIdentityUnknown,
+    /// A site refuses a data set version that its operators have destroyed. It takes the other versions.
+    VersionDestroyed,
 }
 
 impl Reason {
@@ -62,6 +64,7 @@ impl Reason {
             Self::AccessAsInBackup => "access   as in the backup",
             Self::AccessForNobody => "access   nobody",
             Self::BatchIdentityUnknown => "unknown field `identity`",
+            Self::VersionDestroyed => "[VersionDestroyed]",
         }
     }
 }

@@ -385,6 +385,7 @@ pub(crate) mod tests {
             lock: None,
             dataset: None,
             owner_only: false,
+            has_marks: false,
         }
     }
 

@@ -37,9 +37,17 @@ pub struct Bucket {
     /// it cannot repeat what was closed after the backup. A data set version has the value of its bucket.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub owner_only: bool,
+    /// Whether it has marks of erased records, with which new objects are compared.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub has_marks: bool,
 }
 
 impl Bucket {
+    /// Those of `wanted` that a gateway computes of a body, beside its own checksum: all or none.
+    pub fn checksums_for_marks<'a, T>(&self, wanted: &'a [T]) -> &'a [T] {
+        if self.has_marks { wanted } else { &[] }
+    }
+
     /// The revision of a setting. `None`: it is not set.
     pub fn setting(&self, kind: BucketSetting) -> Option<u64> {
         let mut settings = self.settings.iter();

@@ -137,6 +137,9 @@ pub struct Arrival {
     pub key: ObjectKey,
     /// What a transfer brings, and its date. `None`: it is an import, for which the targets of destructions are searched.
     pub content: Option<(RecordIdentity, super::WallTime)>,
+    /// What is compared with the key's marks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digests: Option<super::ContentDigests>,
 }
 
 /// What a bucket remembers about a key under which something is about to be stored.
@@ -154,6 +157,12 @@ pub struct KeyHistory {
     /// An object version with the content that arrives: the same write, or one whose erasure waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub same_content: Option<VersionId>,
+    /// The destructions that have left marks under it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub marked_by: Vec<u64>,
+    /// The mark that the arrival matches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark: Option<super::MarkMatch>,
 }
 
 /// It has ETags and the context of a key, which are never printed.

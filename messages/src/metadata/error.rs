@@ -185,6 +185,9 @@ pub enum MetadataError {
     /// The proof of this `DIRECTORY:PERSON` was right, and no rule fits. The name is for the audit alone.
     #[error("{}", crate::sign_in::SignInRefusal::NoRule)]
     NoRuleFor(String),
+    /// The new object matches the mark of an erased record.
+    #[error("it matches a record that destruction {} has erased", .0.destruction)]
+    RecordErased(super::MarkMatch),
 }
 
 /// The quota that would be exceeded.

@@ -15,6 +15,7 @@ mod fence;
 mod guards;
 mod list;
 mod lookup;
+mod marks;
 mod named_key;
 mod object;
 mod object_lock;
@@ -60,6 +61,7 @@ pub use fence::BucketFence;
 pub use guards::ObjectGuards;
 pub use list::{ListEntry, ListObjects, ListPage};
 pub use lookup::{LocatedObject, Lookup, LookupRange, MAX_EXTENTS, MAX_LOOKUPS};
+pub use marks::{ContentDigests, MarkMatch};
 pub use named_key::NamedKey;
 pub use object::{
     CommitObject, CopyObject, CopyPart, CopySource, DeleteObject, EtagMatch, SetObjectAcl, SetTags,

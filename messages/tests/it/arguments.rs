@@ -202,6 +202,7 @@ fn transfer_calls(line: &Line) {
     let arrival = Arrival {
         key: key(),
         content: Some((record, WallTime(1_700_000_000_000))),
+        digests: None,
     };
     send(line.key_histories(BUCKET, vec![arrival]));
     send(line.exchange_letters(BUCKET, vec!["signed lines".into()]));
@@ -229,6 +230,7 @@ fn site_calls(line: &Line) {
     send(line.remove_site("north".into()));
     send(line.approve_export(transfers::scope()));
     send(line.withdraw_exports(BUCKET, "north".into()));
+    send(line.admit_destroyed(BUCKET));
     send(line.decline_erasures(BUCKET));
     send(line.allow_carry_over(BUCKET, 86_400_000));
     send(line.sites());

@@ -114,6 +114,7 @@ fn messages_about_datasets() {
         lock: Some(BucketLock::default()),
         dataset: None,
         owner_only: false,
+        has_marks: false,
     };
     golden("bucket-of-dataset", &datasets[0].as_bucket(bucket));
     let usage = Usage {

@@ -132,6 +132,7 @@ fn attributes_and_buckets() {
             lock: None,
             dataset: None,
             owner_only: false,
+            has_marks: false,
         },
     );
 }

@@ -38,6 +38,7 @@ fn messages_stay_the_same() {
         lock: None,
         dataset: None,
         owner_only: false,
+        has_marks: false,
     };
     let counts = [UsageCount::Counting, UsageCount::Counted(usage)];
     let buckets = counts.map(|usage| BucketUsage {

@@ -83,6 +83,7 @@ fn answers_about_versions() {
         lock: None,
         dataset: None,
         owner_only: false,
+        has_marks: false,
     };
     let states = [Versioning::Enabled, Versioning::Suspended];
     golden("buckets-with-versions", &states.map(bucket));

@@ -8,6 +8,7 @@ use messages::service::AuditRule;
 use messages::trail::{AuditKind, AuditRecord, RefusedRequest};
 use messages::{enrolment_calls, find_call, metadata_calls, upkeep_calls};
 use serde::Deserialize;
+use types::attributes::MarkCheck;
 use types::{BucketId, VersionId, codec};
 
 /// How the call with this path is recorded. An attempt at a call that this build does not know is recorded, too, unless
@@ -78,12 +79,25 @@ struct Target {
     version: Option<VersionId>,
     /// Where a copy comes from.
     source: Option<Box<Self>>,
+    attributes: Option<NewAttributes>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NewAttributes {
+    mark_check: Option<MarkCheck>,
 }
 
 impl From<Target> for CallSubject {
     fn from(target: Target) -> Self {
         let prefix = target.prefix.filter(|_| target.key.is_empty());
+        let check = target.attributes.and_then(|it| it.mark_check);
+        let text = match check.is_some_and(|it| it.brings_back) {
+            true => "asks to bring back an erased record",
+            false => "",
+        };
         Self {
+            text: text.to_owned(),
             bucket: target.bucket,
             bucket_name: target.name.unwrap_or_default(),
             object: prefix.unwrap_or(target.key),

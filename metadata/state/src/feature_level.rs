@@ -236,6 +236,10 @@ pub const LONG_CATALOGUES: u32 = 10;
 pub const SLOW_RECOUNTS: u32 = 10;
 /// Audit trails are kept on the data disks.
 pub const TRAILS_ON_DISKS: u32 = 11;
+/// Buckets keep marks of erased records.
+pub const MARKS: u32 = 11;
+/// Destroyed mirrors and data set versions are not taken again.
+pub const DESTROYED_SOURCES: u32 = 11;
 
 /// The level of the cluster half.
 ///

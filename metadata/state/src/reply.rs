@@ -502,6 +502,19 @@ pub enum TransferRefusal {
         "the sender's bucket lacks transfer {0}, for which its site has signed a receipt: it was restored from a backup, or is another bucket. So the demoted bucket would lose more than `strongroom dataset demote` has listed. To keep it as it is, run `strongroom dataset promote` on it. To replace its objects, add --go-back once; the version that `demote` has named stays"
     )]
     ReceiptForgotten(u64),
+    #[error(
+        "two operators have destroyed the mirror of this bucket. To take it again, two operators of the mirror's site run `strongroom site admit {0}`"
+    )]
+    MirrorDestroyed(u64),
+    #[error(
+        "two operators have destroyed this version at the mirror's site {tag}. To take it again, two operators there run `strongroom site admit {0}`",
+        tag = types::reason::Reason::VersionDestroyed.tag()
+    )]
+    VersionDestroyed(u64),
+    #[error(
+        "no destroyed mirror or version is refused under the number {0}; the refusal of a transfer has the number"
+    )]
+    NotDestroyed(u64),
 }
 
 impl From<TransferRefusal> for MetadataError {

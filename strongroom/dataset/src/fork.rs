@@ -13,6 +13,8 @@ use serde::de::IgnoredAny;
 #[derive(Deserialize)]
 struct Copied {
     copied: u64,
+    #[serde(default)]
+    erased: u64,
     next: Option<String>,
 }
 
@@ -38,7 +40,7 @@ pub(super) fn fork(
     if let Some(new) = create.decide(client, target, false)? {
         new.make(client)?;
     }
-    let (mut objects, mut after) = (0, String::new());
+    let (mut objects, mut erased, mut after) = (0, 0, String::new());
     loop {
         let query = [
             ("dataset", version),
@@ -50,12 +52,16 @@ pub(super) fn fork(
             .with_context(|| format!("copying {version} of {from} to {to}"))?;
         let page: Copied = serde_json::from_slice(&answer)?;
         objects += page.copied;
+        erased += page.erased;
         match page.next {
             Some(next) => after = next,
             None => break,
         }
     }
     let mut text = format!("{to} has the {objects} objects of {version}");
+    if erased > 0 {
+        text += &format!(", without erased records: {erased}");
+    }
     if let Some((tag, original)) = tag {
         ensure!(
             count(client, to)? == objects,

@@ -59,6 +59,7 @@ fn bucket() -> Bucket {
         lock: Some(Default::default()),
         dataset: None,
         owner_only: false,
+        has_marks: false,
     }
 }
 

@@ -34,6 +34,7 @@ pub(crate) fn bucket(profile: Profile) -> Bucket {
         lock: None,
         dataset: None,
         owner_only: false,
+        has_marks: false,
     }
 }
 

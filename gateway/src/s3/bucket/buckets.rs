@@ -148,6 +148,7 @@ mod tests {
             lock: None,
             dataset: None,
             owner_only: false,
+            has_marks: false,
         };
         (1..).zip(names).map(bucket).collect()
     }

@@ -38,7 +38,7 @@ use s3s::dto::{ETag, TimestampFormat};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use std::sync::Arc;
 use types::Attributes;
-use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
+use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind, MarkCheck};
 use types::encryption::ObjectEncryption;
 use types::size::ByteCount;
 
@@ -365,10 +365,18 @@ impl CopyTarget {
             .bound_to(self.object.encryption.binding());
         let known = &head.attributes.checksums;
         let (wanted, md5) = (self.new_checksum(known), self.object.encryption.md5());
+        let bucket = self.object.permit.bucket();
+        let all = [
+            &[wanted][..],
+            bucket.checksums_for_marks(&MarkCheck::OF_OBJECTS),
+        ]
+        .concat();
         let (mut upload, digests) =
-            copy_stream(call.gate.meter(), download, upload, wanted, known, md5).await?;
+            copy_stream(call.gate.meter(), download, upload, &all, known, md5).await?;
         attributes.etag = self.object.encryption.etag(&digests);
         attributes.checksums = digests.checksums;
+        let further = attributes.checksums.split_off(1);
+        attributes.offer_checksums(further);
         upload.set_lock(self.object.change.lock);
         let is_own_source = self.is_source(source);
         let condition = self.condition_on(head, is_own_source);

@@ -26,7 +26,7 @@ use messages::metadata::{LookupRange, Upload, WallTime};
 use s3s::crypto::{Checksum as _, Sha256};
 use s3s::dto::{ETag, TimestampFormat};
 use s3s::{S3ErrorCode, S3Result};
-use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind};
+use types::attributes::{Checksum, ChecksumAlgorithm, ChecksumKind, MarkCheck};
 use types::encryption::ObjectEncryption;
 use types::size::{ByteCount, ByteOffset};
 
@@ -201,8 +201,13 @@ impl PartTarget {
             false => &[],
         };
         let md5 = encryption.md5();
+        let for_marks = self
+            .permit
+            .bucket()
+            .checksums_for_marks(&MarkCheck::OF_PARTS);
+        let all = [&[wanted][..], for_marks].concat();
         let (part, digests) =
-            copy_stream(call.gate.meter(), download, part, wanted, known, md5).await?;
+            copy_stream(call.gate.meter(), download, part, &all, known, md5).await?;
         let id = (self.upload.id, self.number);
         let etag = encryption.part_etag(&digests, id, length, digests.of(wanted));
         let modified = self

@@ -186,13 +186,13 @@ pub(crate) async fn copy_stream(
     meter: &Meter,
     mut download: Download,
     mut upload: Upload,
-    wanted: ChecksumAlgorithm,
+    wanted: &[ChecksumAlgorithm],
     known: &[Checksum],
     md5: Md5Use,
 ) -> S3Result<(Upload, BodyDigests)> {
     let whole = |sum: &&Checksum| sum.kind == ChecksumKind::FullObject;
     let known: Vec<&Checksum> = known.iter().filter(whole).collect();
-    let mut algorithms = vec![wanted];
+    let mut algorithms = wanted.to_vec();
     algorithms.extend(known.iter().map(|sum| sum.algorithm));
     let hasher = BodyHasher::new(&algorithms);
     let mut hasher = BackgroundHasher::new(match md5 {
@@ -214,7 +214,9 @@ pub(crate) async fn copy_stream(
         tracing::error!(version = %download.head.version, "the source of a copy does not match its stored checksum");
         return Err(S3ErrorCode::InternalError.into());
     }
-    digests.checksums.retain(|sum| sum.algorithm == wanted);
+    digests
+        .checksums
+        .retain(|sum| wanted.contains(&sum.algorithm));
     Ok((upload, digests))
 }
 

@@ -7,8 +7,7 @@ use crate::s3::call::Call;
 use crate::s3::copy::copy_object::copy_to_bucket;
 use crate::s3::copy::copy_source::CopySourceObject;
 use crate::s3::gate::{Access, Listing, Object, Permit, SeenBucket};
-use crate::s3::protocol::error::ERASED;
-use crate::s3::protocol::error::ToS3;
+use crate::s3::protocol::error::{ERASED, RECORD_ERASED, ToS3};
 use crate::s3::protocol::response::{self, Response};
 use futures::{StreamExt, stream};
 use messages::metadata::ListEntry;
@@ -22,7 +21,8 @@ const PAGE: u32 = 500;
 /// Objects that are copied at the same time. Their commits share syncs of the log.
 const CONCURRENT_COPIES: usize = 32;
 
-/// Copies the objects behind a key. The answer says how many there were, and where to go on.
+/// Copies the objects behind a key. The answer says how many there were, how many erased records it has left out, and
+/// where to go on.
 pub(super) async fn copy_page(
     call: &Call,
     names: &Permit<Listing>,
@@ -44,15 +44,16 @@ pub(super) async fn copy_page(
             .permit_item(version, Access::new(GET_OBJECT, Object::current(key)))
             .await?;
         match copy_to_bucket(call, &CopySourceObject::plain(source), &target).await {
-            Err(error) if error.code().as_str() == ERASED => Ok(0),
+            Err(error) if [ERASED, RECORD_ERASED].contains(&error.code().as_str()) => Ok(0),
             copied => copied.map(|()| 1),
         }
     });
     // Every copy ends, also if another one fails, so that the audit has the outcome of each.
     let copies: Vec<S3Result<usize>> = copies.buffer_unordered(CONCURRENT_COPIES).collect().await;
+    let all = copies.len();
     let copied: usize = copies.into_iter().sum::<S3Result<_>>()?;
     Ok(response::json(
-        &json!({ "copied": copied, "next": next.as_ref().map(ObjectKey::as_str) }),
+        &json!({ "copied": copied, "erased": all - copied, "next": next.as_ref().map(ObjectKey::as_str) }),
     ))
 }
 

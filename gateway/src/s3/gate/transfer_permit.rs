@@ -10,7 +10,7 @@ use messages::metadata::{
 };
 use messages::takedown::WaitingShards;
 use s3s::S3Result;
-use types::{BucketId, ObjectKey};
+use types::BucketId;
 
 impl Permit<Whole> {
     pub(crate) async fn transfers(&self) -> S3Result<BucketTransfers> {
@@ -151,11 +151,13 @@ impl Permit<Listing> {
     }
 
     /// What was erased under those keys that begin with the listing's prefix.
-    pub(crate) async fn erased_keys(&self, mut keys: Vec<ObjectKey>) -> S3Result<Vec<KeyHistory>> {
+    pub(crate) async fn erased_keys(
+        &self,
+        mut arrivals: Vec<Arrival>,
+    ) -> S3Result<Vec<KeyHistory>> {
         let prefix = self.target.prefix.as_deref().unwrap_or_default();
-        keys.retain(|key| key.as_str().starts_with(prefix));
-        let arrivals = keys.into_iter().map(|key| Arrival { key, content: None });
-        self.read(|client, bucket| client.key_histories(bucket.id, arrivals.collect()))
+        arrivals.retain(|it| it.key.as_str().starts_with(prefix));
+        self.read(|client, bucket| client.key_histories(bucket.id, arrivals))
             .await
             .map_err(ToS3::to_s3)
     }

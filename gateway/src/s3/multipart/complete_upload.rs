@@ -22,7 +22,7 @@ use crate::s3::object::new_object::{CONDITION_HEADERS, permit_condition};
 use crate::s3::protocol::checksum_fields::write_object_checksums;
 use crate::s3::protocol::condition::creation_condition;
 use crate::s3::protocol::customer_key::{CustomerKey, OBJECT_KEY};
-use crate::s3::protocol::declarations::{Original, declared_sha256};
+use crate::s3::protocol::declarations::{Original, declared_sha256, mark_check};
 use crate::s3::protocol::document::{Document, NAMESPACE};
 use crate::s3::protocol::encryption::insert_headers;
 use crate::s3::protocol::error::ToS3;
@@ -104,6 +104,7 @@ pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response
             checksums: selected.checksum.into_iter().collect(),
             begun_with: None,
             declared_sha256: declared_sha256.clone(),
+            mark_check: mark_check(request)?,
             ..open.attributes
         };
         if let Some(original) = &original {

@@ -26,7 +26,7 @@ use messages::metadata::UploadedPart;
 use s3s::dto::{ETag, ListPartsOutput, Part as ShownPart};
 use s3s::xml::{SerResult, SerializeContent};
 use s3s::{S3ErrorCode, S3Result, s3_error};
-use types::attributes::ChecksumAlgorithm;
+use types::attributes::{ChecksumAlgorithm, MarkCheck};
 
 pub(crate) async fn upload(call: &Call, mut payload: Payload) -> S3Result<Response> {
     let declared = DeclaredBody::of(call.request.headers(), &payload)?;
@@ -46,10 +46,12 @@ pub(crate) async fn upload(call: &Call, mut payload: Payload) -> S3Result<Respon
         .put_part(number, upload.attributes.storage_class, declared.length)
         .await
         .map_err(ToS3::to_s3)?;
+    let for_marks = permit.bucket().checksums_for_marks(&MarkCheck::OF_PARTS);
+    let also = [&[required][..], for_marks].concat();
     let received = declared.receive(
         part.bound_to(encryption.binding()),
         &mut payload,
-        Some(required),
+        &also,
         encryption.md5(),
     );
     let ReceivedBody {
@@ -64,8 +66,8 @@ pub(crate) async fn upload(call: &Call, mut payload: Payload) -> S3Result<Respon
     checksum::insert_headers(std::slice::from_ref(digests.of(shown)), 0, headers);
     headers.remove("x-amz-checksum-type");
     let mut kept = digests.checksums;
-    // A checksum that neither the upload nor the client asked for is not stored.
-    kept.retain(|sum| sum.algorithm == required || sum.algorithm == shown);
+    // A checksum that neither the upload, the client nor the bucket's marks need is not stored.
+    kept.retain(|sum| also.contains(&sum.algorithm) || sum.algorithm == shown);
     permit
         .commit_part(part, etag, kept)
         .await

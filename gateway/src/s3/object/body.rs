@@ -70,7 +70,7 @@ impl DeclaredBody {
     }
 
     /// Reads the body into `upload`, and compares it with its declaration. Computes the MD5 if it is needed, the declared
-    /// checksum (CRC-64/NVME if there is none), and `also`. On an error the upload is dropped, which abandons it.
+    /// checksum (CRC-64/NVME if there is none), and `also`, in this order. On an error the upload is dropped, which abandons it.
     ///
     /// # Errors
     /// The length or a checksum differs, or the body or a disk fails.
@@ -78,12 +78,12 @@ impl DeclaredBody {
         self,
         mut upload: Upload,
         payload: &mut Payload,
-        also: Option<ChecksumAlgorithm>,
+        also: &[ChecksumAlgorithm],
         md5: Md5Use,
     ) -> S3Result<ReceivedBody> {
         let algorithm = self.checksum.algorithm();
         let mut algorithms = vec![algorithm];
-        algorithms.extend(also);
+        algorithms.extend_from_slice(also);
         let mut hasher = BodyHasher::new(&algorithms);
         let needs_md5 = md5 == Md5Use::Computed || self.md5.is_some();
         if !needs_md5 || payload.md5.is_some() {

@@ -20,6 +20,7 @@ use crate::s3::protocol::response::{Response, WithHeaders, ok};
 use http::header::ETAG;
 use messages::metadata::{ObjectLock, WriteCondition};
 use s3s::{S3Result, s3_error};
+use types::attributes::MarkCheck;
 
 /// The longest body that is kept until its commit. Beside a longer one, the call that finds the bucket costs little.
 const MAX_KEPT_BYTES: usize = 256 << 10;
@@ -105,7 +106,7 @@ pub(crate) async fn store(
     let received = declared.receive(
         upload.bound_to(encryption.binding()),
         payload,
-        None,
+        permit.bucket().checksums_for_marks(&MarkCheck::OF_OBJECTS),
         encryption.md5(),
     );
     let ReceivedBody {
@@ -116,6 +117,8 @@ pub(crate) async fn store(
     upload.set_lock(change.lock);
     attributes.etag = encryption.etag(&digests);
     attributes.checksums = digests.checksums;
+    let further = attributes.checksums.split_off(1);
+    attributes.offer_checksums(further);
     if let Some(original) = original {
         original.apply_to(&mut attributes);
     }

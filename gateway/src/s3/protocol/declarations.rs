@@ -6,7 +6,7 @@ use messages::metadata::WallTime;
 use s3s::S3Result;
 use s3s::dto::TimestampFormat;
 use time::OffsetDateTime;
-use types::attributes::{Attributes, WritePurpose};
+use types::attributes::{Attributes, MarkCheck, WritePurpose};
 
 /// Of CompleteMultipartUpload: the SHA-256 of the whole object.
 const SHA256: &str = "x-strongroom-sha256";
@@ -79,6 +79,18 @@ pub(crate) fn declared_sha256(request: &Request) -> S3Result<Option<String>> {
             ))
         }
         text => Ok(text.map(str::to_ascii_lowercase)),
+    }
+}
+
+/// Whether the writer asks to bring an erased record back.
+pub(crate) fn mark_check(request: &Request) -> S3Result<Option<Box<MarkCheck>>> {
+    match request.header(MarkCheck::HEADER)? {
+        None | Some("false") => Ok(None),
+        Some("true") => Ok(Some(MarkCheck::bringing_back())),
+        Some(_) => Err(invalid_argument(
+            MarkCheck::HEADER,
+            "The value is true or false.",
+        )),
     }
 }
 

@@ -23,6 +23,7 @@
 //! VersionLocked                          AccessDenied                403
 //! TransferRefused                        TransferRefused             409
 //! Erased                                 ObjectErased                410
+//! RecordErased                           RecordErased                409
 //! BucketNotLockable                      InvalidRequest              400
 //! LockNeedsVersions                      InvalidBucketState          409
 //! RangeNotSatisfiable                    InvalidRange                416
@@ -60,6 +61,8 @@ const LOCKED: &str = "Access Denied because object protected by object lock.";
 const BUCKET_CHANGED: &str = "BucketChanged";
 /// The code for bytes that two operators have erased.
 pub(crate) const ERASED: &str = "ObjectErased";
+/// The code for a new object that matches the mark of an erased record.
+pub(crate) const RECORD_ERASED: &str = "RecordErased";
 
 /// Converts an error into one of S3.
 pub(crate) trait ToS3: Sized {
@@ -218,6 +221,7 @@ fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
         MetadataError::BucketChanged => bucket_changed(),
         MetadataError::BucketNotLockable => not_lockable(),
         MetadataError::TransferRefused(why) => transfer_refused(why.clone()),
+        MetadataError::RecordErased(found) => record_erased(found.is_certain),
         MetadataError::NoSuchNamedKey => refused_read(KeyRefusal::NoNamedKey),
         MetadataError::LockNeedsVersions => s3_error!(
             InvalidBucketState,
@@ -225,6 +229,19 @@ fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
         ),
         _ => log_and_hide(S3ErrorCode::InternalError, error),
     }
+}
+
+/// The writer may have no right to read or list, so this does not name the destruction. The audit does.
+fn record_erased(is_certain: bool) -> S3Error {
+    let message = match is_certain {
+        true => {
+            "This record was erased from the bucket, and is not stored again. To bring it back, use `strongroom dataset import --bring-back-erased`."
+        }
+        false => {
+            "A record with this key and length was erased from the bucket, and the checksums of this upload cannot tell the two apart. Store the file with `strongroom dataset import`, which computes more checksums."
+        }
+    };
+    custom_error(StatusCode::CONFLICT, RECORD_ERASED, message)
 }
 
 /// An error with a code that s3s does not know.

@@ -103,6 +103,7 @@ pub(crate) fn attributes(request: &Request) -> S3Result<Attributes> {
         user,
         storage_class: class.unwrap_or_default(),
         source_stamp: declarations::source_stamp(request)?,
+        mark_check: declarations::mark_check(request)?,
         ..Attributes::default()
     })
 }

@@ -75,6 +75,7 @@ mod tests {
             lock: None,
             dataset: None,
             owner_only: false,
+            has_marks: false,
         }
     }
 

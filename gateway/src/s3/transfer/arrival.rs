@@ -5,21 +5,22 @@ use super::pack::{Content, Entry, PackedObject};
 use super::plan::Source;
 use super::store::Mirror;
 use super::{is_set, read_text, refused, settle};
-use crate::auth::action::LIST_BUCKET;
+use crate::auth::action::{LIST_BUCKET, PUT_OBJECT};
 use crate::s3::call::{Call, Payload};
 use crate::s3::dataset::all_names;
-use crate::s3::gate::{Access, Listing, Permit, Whole};
+use crate::s3::gate::{Access, Listing, Object, Permit, Whole};
 use crate::s3::protocol::encryption::Method;
 use crate::s3::protocol::request::object_key;
 use crate::s3::protocol::response::{self, Response};
 use futures::stream;
 use messages::metadata::{
-    Arrival, ChangePosition, ChangedObject, EXACT_ERASURE_LEVEL, Erasure, KeyHistory, ObjectState,
-    RecordIdentity,
+    Arrival, ChangePosition, ChangedObject, ContentDigests, EXACT_ERASURE_LEVEL, Erasure,
+    KeyHistory, MarkMatch, ObjectState, RecordIdentity,
 };
 use s3s::{S3Result, s3_error};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use types::{Attributes, ObjectKey};
+use types::{Attributes, ObjectKey, VersionId};
 
 /// An erased object or a rewritten shard, and the number of a version that shows it.
 type Note = (ObjectState, Option<u32>);
@@ -90,8 +91,11 @@ impl<'a> Arrivals<'a> {
             let record = RecordIdentity::lacking_in(note.length.get(), &note.attributes);
             record.is_some_and(|it| it.is_in(length, attributes))
         };
+        // Where a destruction has left a mark, that says more than its note.
         let may_have_it = |(note, _): &&Note| {
-            note.length == object.length && note.attributes.first_etag() != attributes.first_etag()
+            note.length == object.length
+                && note.attributes.first_etag() != attributes.first_etag()
+                && !history.marked_by.contains(&destruction_of(note))
         };
         // The one that lacks most comes first: a whole note, then the shard with the most erased members.
         let lacks = |(note, _): &&Note| {
@@ -100,11 +104,15 @@ impl<'a> Arrivals<'a> {
                 .as_ref()
                 .map(|it| (it.is_whole(), it.ranges.len()))
         };
+        let marked = history.mark.map(|mark| (note_for(object, mark), None));
         let certain = history
             .notes
             .iter()
             .filter(has_it)
-            .max_by_key(|it| (lacks(it), it.1));
+            .max_by_key(|it| (lacks(it), it.1))
+            .or(marked
+                .as_ref()
+                .filter(|_| history.mark.is_some_and(|it| it.is_certain)));
         let stand_in = certain.filter(|_| !self.brings_back);
         // A shard can be read only from a version with a name. A note in its place would take the other members, too.
         if stand_in
@@ -113,7 +121,9 @@ impl<'a> Arrivals<'a> {
             let text = "a shard has a member that was erased here, and only an earlier state has the shard without it. Name that state with `strongroom dataset recall`, or erase the member at the sender, or pass --bring-back-erased";
             return Err(refused(text));
         }
-        if let Some((note, _)) = certain.or(history.notes.iter().find(may_have_it))
+        if let Some((note, _)) = certain
+            .or(marked.as_ref())
+            .or(history.notes.iter().find(may_have_it))
             && self
                 .warnings
                 .last()
@@ -121,11 +131,7 @@ impl<'a> Arrivals<'a> {
         {
             self.warnings.push(Warning {
                 key: history.key.clone(),
-                destruction: note
-                    .attributes
-                    .erased
-                    .as_ref()
-                    .map_or(0, |it| it.destruction),
+                destruction: destruction_of(note),
                 is_certain: certain.is_some(),
             });
         }
@@ -146,6 +152,7 @@ impl<'a> Arrivals<'a> {
         Ok(Admission::Store(Mirror {
             encryption: named_key.map(Method::Named),
             original: history.same_content,
+            brings_back: certain.is_some(),
             ..self.mirror.clone()
         }))
     }
@@ -209,6 +216,34 @@ pub(super) async fn put_note(
     mirror.store(&Entry { key, content }, stream::empty()).await
 }
 
+fn destruction_of(note: &ObjectState) -> u64 {
+    let erasure = note.attributes.erased.as_ref();
+    erasure.map_or(0, |it| it.destruction)
+}
+
+/// The note for an object that matches a mark, if the mirror has none left. It stands for all of the object.
+fn note_for(object: &PackedObject, mark: MarkMatch) -> ObjectState {
+    let erasure = Erasure {
+        destruction: mark.destruction,
+        approved: mark.approved,
+        ranges: Vec::new(),
+        former_etags: Vec::new(),
+    };
+    ObjectState {
+        version: VersionId::new([0; 16]),
+        length: object.length,
+        modified: object.modified,
+        attributes: Attributes {
+            etag: object.attributes.first_etag().to_owned(),
+            erased: Some(erasure.into()),
+            ..Attributes::default()
+        },
+        tags: object.tags.clone(),
+        lock: object.lock,
+        parts: 0,
+    }
+}
+
 fn object_of(entry: &Entry) -> Option<&PackedObject> {
     match &entry.content {
         Content::Whole(object) | Content::Part(object, _) => Some(object),
@@ -222,21 +257,50 @@ fn arrival_of(entry: &Entry) -> Option<Arrival> {
     Some(Arrival {
         key: entry.key.clone(),
         content: Some((content, object.modified)),
+        digests: Some(ContentDigests::of(object.length.get(), &object.attributes)),
     })
 }
 
-/// For an import: which of these keys have had a record that was erased. Below feature level 9, none is known.
+/// What an import asks about.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Asked {
+    Key(String),
+    File {
+        key: String,
+        digests: ContentDigests,
+    },
+}
+
+/// For an import: which of these keys have had a record that was erased, and whether a file matches a mark. Below feature
+/// level 9, none is known.
 pub(crate) async fn erased_keys(call: &Call, payload: Payload) -> S3Result<Response> {
     let listing = Listing {
         prefix: call.request.text("prefix")?,
         ..Listing::default()
     };
     let permit = call.permit(Access::new(LIST_BUCKET, listing)).await?;
-    let keys: Vec<String> = serde_json::from_str(&read_text(call, payload).await?)
+    let asked: Vec<Asked> = serde_json::from_str(&read_text(call, payload).await?)
         .map_err(|_| s3_error!(InvalidRequest, "Send a list of keys."))?;
-    let keys = keys.into_iter().map(object_key).collect::<S3Result<_>>()?;
+    let mut arrivals = Vec::new();
+    for it in asked {
+        let (key, digests) = match it {
+            Asked::Key(key) => (object_key(key)?, None),
+            Asked::File { key, digests } => (object_key(key)?, Some(digests)),
+        };
+        // The answer confirms a guess of the content, so only those get it who would get it from a PUT.
+        if digests.is_some() {
+            let access = Access::new(PUT_OBJECT, Object::current(key.clone()));
+            call.gate.permit_item(&call.bucket().await?, access).await?;
+        }
+        arrivals.push(Arrival {
+            key,
+            content: None,
+            digests,
+        });
+    }
     let histories = match permit.has_feature_level(EXACT_ERASURE_LEVEL).await? {
-        true => permit.erased_keys(keys).await?,
+        true => permit.erased_keys(arrivals).await?,
         false => Vec::new(),
     };
     let note = |(state, _): &Note| {
@@ -252,10 +316,11 @@ pub(crate) async fn erased_keys(call: &Call, payload: Payload) -> S3Result<Respo
     };
     let erased = histories
         .iter()
-        .filter(|it| !it.notes.is_empty() || it.erased_by.is_some());
+        .filter(|it| !it.notes.is_empty() || it.erased_by.is_some() || !it.marked_by.is_empty());
     let told = |it: &KeyHistory| {
         json!({
             "key": it.key.as_str(), "erased_by": it.erased_by, "notes": it.notes.iter().map(note).collect::<Vec<_>>(),
+            "marked_by": it.marked_by, "mark": it.mark,
         })
     };
     Ok(response::json(&erased.map(told).collect::<Value>()))

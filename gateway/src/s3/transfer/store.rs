@@ -20,7 +20,7 @@ use messages::metadata::{
 };
 use s3s::{S3ErrorCode, S3Result};
 use std::sync::Arc;
-use types::attributes::WritePurpose;
+use types::attributes::{MarkCheck, WritePurpose};
 use types::encryption::ObjectEncryption;
 use types::{Attributes, ObjectKey, VersionId};
 
@@ -34,6 +34,8 @@ pub(super) struct Mirror<'a> {
     pub(super) encryption: Option<Method>,
     /// The version of the same key that has these bytes already. The copy is recorded, so that an erasure finds it.
     pub(super) original: Option<VersionId>,
+    /// The object is a record that was erased here, and the carrier has asked for it. The audit records that.
+    pub(super) brings_back: bool,
 }
 
 pub(super) enum PartOutcome {
@@ -50,6 +52,7 @@ impl<'a> Mirror<'a> {
             turn,
             encryption: None,
             original: None,
+            brings_back: false,
         })
     }
 
@@ -264,6 +267,7 @@ impl<'a> Mirror<'a> {
             owner,
             acl,
             purpose,
+            mark_check: self.brings_back.then(MarkCheck::bringing_back),
             ..PackedObject::portable(&object.attributes)
         };
         Ok(new)

@@ -1,4 +1,4 @@
-//! The steps of an erasure that need the leader: it finds the keys of copies, asks other sites, and seals notes.
+//! The steps of an erasure that need the leader: it finds the keys of copies, asks other sites, leaves marks, and seals notes.
 
 use super::Destructions;
 use super::copy_keys::CopyKeys;
@@ -55,6 +55,8 @@ impl Destructions {
                         .ask_sites((bucket, &key), &head, &due, Vec::new())
                         .await?;
                 }
+                let mark = self.objects.make_mark(due.at, (bucket, &key), &head, &[]);
+                self.objects.leave_mark(mark.await?).await?;
                 let (object, version) = (HashedObject::new(bucket, &key), head.version);
                 if is_in_bucket {
                     self.propose_erasure(EraseStep::Remove { object, version })

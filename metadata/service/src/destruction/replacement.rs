@@ -114,6 +114,10 @@ impl Destructions {
             now.extend(self.replaced_row(&replacement, row).await?);
         }
         if !ranges.is_empty() {
+            let mark = self
+                .objects
+                .make_mark(due.at, (bucket, key), &head, &ranges);
+            self.objects.leave_mark(mark.await?).await?;
             self.transfers
                 .ask_sites((bucket, key), &head, &due, ranges)
                 .await?;

@@ -65,6 +65,10 @@ impl Objects {
     }
 
     async fn seal_and_copy(&self, mut request: CopyObject) -> Result<WallTime, MetadataError> {
+        let object = (request.bucket, &request.key);
+        let marks = self
+            .marks_for(object, &request.attributes, Some(&request.source))
+            .await?;
         let purpose = self.take_purpose(&mut request.attributes).await?;
         let source = copied(&request.source);
         let target = WriteTarget {
@@ -94,6 +98,17 @@ impl Objects {
             CopyLookup::Answered(reply) => return committed(reply.into_result()?),
             CopyLookup::Source(source) => source,
         };
+        if let Some(marks) = marks {
+            let (of, head) = (&source.of, &source.head);
+            let parts = self.parts_of((of.bucket, &of.key), head).await?;
+            match marks.check(head.length.get(), &request.attributes, &parts) {
+                // A copy by value computes more digests.
+                Err(MetadataError::RecordErased(found)) if !found.is_certain => {
+                    return Err(MetadataError::NotShareable);
+                }
+                checked => checked?,
+            }
+        }
         let copy = self.seal_copy(&request, &source, &to).await?;
         if codec::encode(&copy).len() > MAX_COPY_BYTES {
             return Err(MetadataError::NotShareable);

@@ -10,6 +10,7 @@ mod digests;
 mod encryption;
 mod fence;
 mod guards;
+pub(crate) mod marks;
 mod object_lock;
 pub(crate) mod read;
 mod release;

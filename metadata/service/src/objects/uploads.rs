@@ -23,6 +23,7 @@ use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{PARTS, PartRow};
 use seal::wrap::{IssueContext, ReferenceContext};
+use std::collections::BTreeSet;
 use types::attributes::Checksum;
 use types::id::VersionId;
 use types::size::ByteOffset;
@@ -152,7 +153,20 @@ impl Objects {
         let bucket = request.bucket;
         self.check_encryption(bucket, &request.attributes).await?;
         self.confirm_default_date(bucket).await?;
+        self.check_marks(&request).await?;
         self.seal_and_complete(request).await
+    }
+
+    async fn check_marks(&self, request: &CompleteUpload) -> Result<(), MetadataError> {
+        let object = (request.bucket, &request.key);
+        let Some(marks) = self.marks_for(object, &request.attributes, None).await? else {
+            return Ok(());
+        };
+        let chosen: BTreeSet<u32> = request.parts.iter().map(|part| part.number).collect();
+        let is_chosen = |number: u32| chosen.contains(&number);
+        let parts = self.open_parts(object, request.upload, is_chosen).await?;
+        let length = parts.iter().map(|part| part.length.get()).sum();
+        marks.check(length, &request.attributes, &parts)
     }
 
     async fn seal_and_complete(

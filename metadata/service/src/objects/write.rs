@@ -277,7 +277,8 @@ impl Objects {
             .await
     }
 
-    /// Takes out why an object is written. Servers of earlier builds could not read the command for that.
+    /// Takes out what is not stored, and returns why the object is written. Servers of earlier builds could not read the
+    /// command for that.
     pub(crate) async fn take_purpose(
         &self,
         attributes: &mut Attributes,
@@ -286,10 +287,15 @@ impl Objects {
         if attributes.purpose.is_some() && !self.core.has_reached_level(level).await? {
             return Err(MetadataError::LevelTooLow(level));
         }
+        attributes.mark_check = None;
         Ok(attributes.purpose.take())
     }
 
     async fn seal_and_commit(&self, mut request: CommitObject) -> Result<WallTime, MetadataError> {
+        let (object, source) = ((request.bucket, &request.key), request.copied_from.as_ref());
+        if let Some(marks) = self.marks_for(object, &request.attributes, source).await? {
+            marks.check(request.length.get(), &request.attributes, &[])?;
+        }
         let condition = request.condition.clone();
         let purpose = self.take_purpose(&mut request.attributes).await?;
         let commit = self.seal_commit(request).await?;

@@ -66,6 +66,7 @@ impl CallingOperator {
         let is_later = match &subject {
             ApprovalSubject::Site { .. }
             | ApprovalSubject::Export(_)
+            | ApprovalSubject::Admit { .. }
             | ApprovalSubject::Directory { .. }
             | ApprovalSubject::EraseList { .. }
             | ApprovalSubject::GiveUp { .. } => true,

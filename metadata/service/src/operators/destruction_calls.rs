@@ -27,7 +27,7 @@ use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::queries::{deletion_plan, erasure};
 use metadata_state::reply::{Reply, TransferRefusal};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{DESTRUCTIONS, DestructionRow, RING_KEY};
+use metadata_state::tables::{DESTRUCTIONS, DestructionRow, ERASURE_OUTCOMES, RING_KEY, TableKey};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -268,9 +268,12 @@ impl CallingOperator {
     async fn destruction_receipt(&self, number: u64) -> Result<String, MetadataError> {
         let read = move |store: &Store| {
             let row = DESTRUCTIONS.get(store, &number)?;
-            Ok((row, metadata_nodes(store, true)?))
+            let outcomes = ERASURE_OUTCOMES.scan(store, &number.bytes());
+            let marks = outcomes.map(|it| it.map(|(_, outcome)| outcome.marks));
+            let marks = marks.sum::<Result<u64, _>>()?;
+            Ok((row, metadata_nodes(store, true)?, marks))
         };
-        let (row, removed_servers) = self.server().read(read).await?;
+        let (row, removed_servers, marks) = self.server().read(read).await?;
         let Some(row) = row else {
             let text =
                 format!("there is no destruction {number}; strongroom destroy status lists them");
@@ -349,6 +352,7 @@ impl CallingOperator {
             unknown_copies,
             exports,
             received_from,
+            marks,
             signed: self.server().core.log.wall_now().0 / 1000,
         };
         let text = receipt.to_text();

@@ -5,6 +5,8 @@ use messages::metadata::MetadataError;
 use messages::recovery::RecoveryPublicKey;
 use messages::sites::{ExportScope, RequestedErasure, Site, SiteIdentity, SitesReport};
 use metadata_state::command::TransferCommand;
+use metadata_state::feature_level;
+use metadata_state::reply::Reply;
 use types::id::BucketId;
 use types::id::ErasureRequestId;
 
@@ -39,6 +41,16 @@ impl CallingOperator {
             .transfers
             .approve_export(self.number, scope)
             .await
+    }
+
+    async fn admit_destroyed(&self, id: BucketId) -> Result<bool, MetadataError> {
+        let (server, level) = (self.server(), feature_level::DESTROYED_SOURCES);
+        server.core.require_level(level).await?;
+        let admit = TransferCommand::Admit {
+            by: self.number,
+            destroyed: id,
+        };
+        Ok(server.transfers.propose_transfer(admit).await? == Reply::Done)
     }
 
     async fn withdraw_exports(&self, bucket: BucketId, site: String) -> Result<(), MetadataError> {

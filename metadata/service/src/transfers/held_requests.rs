@@ -2,7 +2,7 @@
 //!
 //! Its owner may delete it meanwhile. Other sites then still have it, and only this note can say what to ask them for,
 //! or recognise it when they send it again. The note is *held* until the erasure sees the version. It is also *sought* until
-//! equal objects were searched.
+//! equal objects were searched, and has the mark that the version leaves.
 
 use super::Transfers;
 use super::outgoing_requests::Subject;
@@ -17,7 +17,8 @@ use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::queries::versions::find_object;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKETS, DESTRUCTIONS, DestructionRow, ERASURE_OUTCOMES, SITE_SECRETS, SITES, SiteSecret,
+    BUCKETS, DESTRUCTIONS, DestructionRow, ERASURE_OUTCOMES, MARKS, NewMark, SITE_SECRETS, SITES,
+    SiteSecret,
 };
 use std::collections::BTreeMap;
 use types::attributes::{Attributes, ChecksumAlgorithm, ChecksumKind};
@@ -63,12 +64,50 @@ impl Transfers {
             .await?;
         side_by_side(&missing, |(name, version)| async move {
             match self.subject(version).await? {
-                Some(subject) => self.add_site_secret(name, &subject).await,
+                Some(mut subject) => {
+                    if name.starts_with(SiteSecret::SOUGHT) && version.member.is_none() {
+                        subject.mark = self.mark_of(version).await?;
+                    }
+                    self.add_site_secret(name, &subject).await
+                }
                 None => Ok(()),
             }
         })
         .await?;
         Ok(next)
+    }
+
+    async fn mark_of(&self, of: &ApprovedVersion) -> Result<Option<NewMark>, MetadataError> {
+        let (object, version) = (of.object.clone(), of.version);
+        let find = move |store: &Store| find_object(store, &object, version);
+        let Some(head) = self.core.read_few(find).await? else {
+            return Ok(None);
+        };
+        let object = (of.object.0, &of.object.1);
+        self.objects.make_mark(of.at, object, &head, &[]).await
+    }
+
+    /// Leaves the mark of a version that its owner has deleted before the erasure saw it.
+    async fn mark_deleted(&self, name: &str) -> Result<(), MetadataError> {
+        let noted = self.site_secrets::<Subject>(name.to_owned()).await?.pop();
+        let Some((subject, mark)) = noted.and_then(|(.., mut it)| {
+            let mark = it.mark.take()?;
+            Some((it, mark))
+        }) else {
+            return Ok(());
+        };
+        let (place, object) = (mark.place, (subject.bucket, subject.key));
+        let (at, version) = (subject.at, subject.version);
+        let is_missing = move |store: &Store| {
+            Ok(
+                open_destruction(store)?.is_some_and(|(number, _)| number == at.0)
+                    && ERASURE_OUTCOMES.contains(store, &at)?
+                    && !MARKS.contains(store, &place)?
+                    && find_object(store, &object, version)?.is_none(),
+            )
+        };
+        let is_missing = self.core.read_few(is_missing).await?;
+        self.objects.leave_mark(is_missing.then_some(mark)).await
     }
 
     /// `None`: nothing can be known about its bytes. The note of an erased object stands for them.
@@ -95,6 +134,7 @@ impl Transfers {
             record: RecordIdentity::default(),
             tenant: None,
             sums: Vec::new(),
+            mark: None,
         };
         let Some((head, row)) = found.await? else {
             return Ok((version == ELSEWHERE).then_some(subject));
@@ -126,9 +166,12 @@ impl Transfers {
             .core
             .read(|store| names_of(store, SiteSecret::SOUGHT))
             .await?;
-        side_by_side(&names, |name| self.remove_site_secret(name))
-            .await
-            .map(drop)
+        side_by_side(&names, |name| async move {
+            self.mark_deleted(name).await?;
+            self.remove_site_secret(name).await
+        })
+        .await
+        .map(drop)
     }
 
     /// `None`: it has no note yet, or no longer.

@@ -1,7 +1,8 @@
-//! What a bucket remembers about keys, for imports and transfers: notes of erasure, equal contents, and in a
+//! What a bucket remembers about keys, for imports and transfers: marks and notes of erasure, equal contents, and in a
 //! mirror, named keys.
 //!
-//! Nothing is stored for this. When the last data set version with a note goes, the note goes, too.
+//! A record that was erased below feature level 11, or at the sender, has only its note. That goes with the last data set
+//! version that has it.
 //!
 //! A sender sends everything again when the sites have no version in common. So what arrives with the length and first ETag
 //! of a version that is approved for erasure counts as its copy. If the dates are equal too, this holds for any version of
@@ -10,6 +11,7 @@
 use super::Transfers;
 use super::held_requests::ApprovedVersion;
 use crate::objects::changes::completed;
+use crate::objects::marks::KeyMarks;
 use messages::metadata::{Arrival, KeyHistory, MetadataError, ObjectState, RecordIdentity};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_kept_or_head, find_shown, find_view};
@@ -65,14 +67,23 @@ impl Transfers {
         }
         let mut histories = Vec::new();
         for some in arrivals.chunks(KEYS_AT_ONCE).map(<[_]>::to_vec) {
-            for rows in self
-                .core
-                .read(move |store| key_rows(store, bucket, some))
-                .await?
-            {
+            let keyring = self.core.keyring.clone();
+            let read = move |store: &Store| {
+                let marks = |it: &Arrival| KeyMarks::read(store, &keyring, (bucket, &it.key));
+                let marks: Vec<_> = some.iter().map(marks).collect::<Result<_, _>>()?;
+                Ok((key_rows(store, bucket, some)?, marks))
+            };
+            let (rows, marks) = self.core.read(read).await?;
+            for (mut rows, marks) in rows.into_iter().zip(marks) {
+                let digests = rows.arrival.digests.take();
                 let erased_by = named.get(&rows.arrival.key).copied();
-                let history = self.key_history(bucket, rows, erased_by).await?;
+                let mut history = self.key_history(bucket, rows, erased_by).await?;
+                if let Some(marks) = marks? {
+                    history.marked_by = marks.destructions();
+                    history.mark = digests.and_then(|it| marks.find(&it, &[]));
+                }
                 if !history.notes.is_empty()
+                    || !history.marked_by.is_empty()
                     || erased_by.is_some()
                     || history.named_key.is_some()
                     || history.same_content.is_some()
@@ -96,7 +107,7 @@ impl Transfers {
         erased_by: Option<u64>,
     ) -> Result<KeyHistory, MetadataError> {
         let (mut notes, mut named_key, mut only_for) = (Vec::new(), None, None);
-        let (Arrival { key, content }, mut same_content) = (arrival, None);
+        let (Arrival { key, content, .. }, mut same_content) = (arrival, None);
         for head in heads {
             let attributes = self.objects.attributes(bucket, &key, &head).await?;
             // A later upload of the same bytes is an object of its own, unless they are about to be erased.
@@ -130,6 +141,8 @@ impl Transfers {
             named_key,
             only_for,
             same_content,
+            marked_by: Vec::new(),
+            mark: None,
         })
     }
 

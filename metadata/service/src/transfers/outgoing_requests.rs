@@ -51,6 +51,9 @@ pub(crate) struct Subject {
     pub(crate) tenant: Option<TenantId>,
     #[serde(default)]
     pub(crate) sums: Vec<String>,
+    /// What it leaves in its bucket, even if its owner deletes it first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mark: Option<metadata_state::tables::NewMark>,
 }
 
 /// What other sites have asked for, read once for each destruction and bucket. A site whose request is missing is asked in
@@ -93,6 +96,7 @@ impl Transfers {
             record: RecordIdentity::of(head.length.get(), &attributes, ranges),
             tenant: None,
             sums: Vec::new(),
+            mark: None,
         };
         self.ask_sites_for(subject).await
     }

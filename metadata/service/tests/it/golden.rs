@@ -316,6 +316,7 @@ fn bucket() -> Bucket {
         lock: None,
         dataset: None,
         owner_only: false,
+        has_marks: false,
     }
 }
 

@@ -214,6 +214,7 @@ fn bucket(id: BucketId) -> BucketRow {
             lock: None,
             dataset: None,
             owner_only: false,
+            has_marks: false,
         },
         kek_version: 1,
         live_keks: vec![1],

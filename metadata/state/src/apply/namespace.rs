@@ -344,6 +344,7 @@ fn make_bucket(txn: &mut Txn<'_>, wall: WallTime, make: &MakeBucket) -> ApplyRes
         lock: make.locked.then(BucketLock::default),
         dataset: None,
         owner_only: false,
+        has_marks: false,
     };
     let row = BucketRow {
         bucket: bucket.clone(),

@@ -2,7 +2,7 @@
 //! [`TransferCommand::Erase`] on level 9.
 
 use super::{Commit, SealedTags};
-use crate::tables::{HashedObject, LockRow, SealedRow};
+use crate::tables::{HashedObject, LockRow, NewMark, SealedRow};
 use bytes::Bytes;
 use messages::metadata::{
     DatasetIdentity, ExportRecord, LeftOutObject, MirrorStage, SenderState, ShardVerdict, WallTime,
@@ -106,6 +106,11 @@ pub enum TransferCommand {
         #[serde(default, skip_serializing_if = "types::codec::is_default")]
         for_erasure: bool,
     },
+    /// From level 11 on: one of two operators takes transfers of a destroyed mirror or version again.
+    Admit {
+        by: u64,
+        destroyed: BucketId,
+    },
 }
 
 /// A step of the erasure that is under way. Each is about object versions in its queue, and no others.
@@ -127,6 +132,8 @@ pub enum EraseStep {
     },
     /// Removes some of what a cancelled erasure has left in the queue.
     Forget,
+    /// From level 11 on: leaves the mark of an object version that is about to be erased, or that its owner has deleted since the approval.
+    Mark(NewMark),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

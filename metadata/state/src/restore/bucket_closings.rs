@@ -168,6 +168,7 @@ fn close_if_changed(
             ClosedBecause::SharedAfterRemoval,
         ),
         (marks.forgotten_lock > backed_up, ClosedBecause::LocksLost),
+        (marks.erasure > backed_up, ClosedBecause::ErasureLost),
     ];
     let reasons = reasons.into_iter().filter(|(applies, _)| *applies);
     bucket.report.closed.extend(reasons.map(|(_, why)| why));

@@ -53,6 +53,8 @@ pub enum ClosedBecause {
     SettingLost,
     /// Locks were changed, and are not known.
     LocksLost,
+    /// Records were erased. The backup may have them, and lacks their marks.
+    ErasureLost,
     /// No label covers both the one in the backup and the one that it had last.
     NoCommonLabel,
     /// It has another name, and no policy, since that named the bucket.

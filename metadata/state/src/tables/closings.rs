@@ -33,6 +33,9 @@ pub struct ChangeMarks {
     /// The last change of a lock that table `lock changes` no longer has.
     #[serde(default, skip_serializing_if = "is_default")]
     pub forgotten_lock: u64,
+    /// The last mark of an erased record. An earlier backup lacks the mark, and may have the record.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub erasure: u64,
 }
 
 impl ChangeMarks {
@@ -42,6 +45,7 @@ impl ChangeMarks {
             object_access: self.object_access.max(other.object_access),
             removed_before_sharing: (self.removed_before_sharing).max(other.removed_before_sharing),
             forgotten_lock: self.forgotten_lock.max(other.forgotten_lock),
+            erasure: self.erasure.max(other.erasure),
         }
     }
 }

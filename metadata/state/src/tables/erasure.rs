@@ -63,6 +63,9 @@ pub struct OutcomeRow {
     /// The buckets that had it, sorted.
     pub buckets: Vec<BucketId>,
     pub is_final: bool,
+    /// How many marks it has left.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub marks: u64,
 }
 
 impl QueueStage {

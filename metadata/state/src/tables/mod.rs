@@ -20,6 +20,7 @@ mod healing;
 mod key;
 mod key_rotation;
 mod lifecycle;
+mod marks;
 mod namespace;
 mod object_lock;
 mod policies;
@@ -79,6 +80,7 @@ pub use key::{
 };
 pub use key_rotation::ResealWalkRow;
 pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk, WalkCounts};
+pub use marks::{MarkPlace, MarkRow, MarkedDigest, NewMark, ShortTag};
 pub use namespace::{
     BlobRow, BlobRowLocation, BucketIdRow, BucketRow, ClockRow, DeadBlobRow, DeletionHoldRow,
     DeletionQueueRow, DowntimeRow, EarlierLabel, ExtentRow, GroupEpochRow, GroupRunRow, HeadRow,
@@ -401,6 +403,10 @@ pub const ERASURE_QUEUE: Table<QueueKey, QueuedRow> = Table::new(0x8c, "erasure 
 pub const ERASURE_OUTCOMES: Table<(u64, u32), OutcomeRow> = Table::new(0x8d, "erasure outcomes");
 /// A gateway may still be copying one of these. Its commit is refused.
 pub const ERASED_VERSIONS: Table<VersionId, ()> = Table::new(0x8e, "erased versions");
+/// What keeps erased records from coming back.
+pub const MARKS: Table<MarkPlace, MarkRow> = Table::new(0xa0, "marks");
+/// Other sites' buckets and data set versions that are refused, each with the id of what was destroyed here.
+pub const DESTROYED_SOURCES: Table<String, BucketId> = Table::new(0xa1, "destroyed sources");
 /// What mirrors have shown, by bucket and revision. Their objects stay, also when no version names them any more.
 pub const PAST_STATES: Table<(BucketId, u64), PastStateRow> = Table::new(0x8f, "past states");
 /// A bucket's past states up to this revision have ended before their time.

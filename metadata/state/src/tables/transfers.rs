@@ -156,6 +156,8 @@ impl SiteSecret {
     pub const INCOMING: &str = "incoming/";
     /// The keys of audit trails on the data disks, by version of the ring key.
     pub const TRAIL_KEYS: &str = "trail key/";
+    /// The key of the marks of erased records.
+    pub const MARK_KEY: &str = "mark key";
 
     /// The beginning of the names of one kind that belong to a bucket or a destruction.
     pub fn group(kind: &str, number: u64) -> String {

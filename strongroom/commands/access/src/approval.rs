@@ -125,6 +125,9 @@ fn command_for(subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
         ApprovalSubject::Site { name, .. } => {
             format!("strongroom site add {name} FILE --label HERE=THERE")
         }
+        ApprovalSubject::Admit { destroyed } => {
+            format!("strongroom site admit {}", destroyed.get())
+        }
         ApprovalSubject::Directory { name, .. } => {
             format!("strongroom directory add FILE  # directory {name}")
         }

@@ -126,6 +126,7 @@ fn reason_text(reason: ClosedBecause) -> &'static str {
         }
         ClosedBecause::SettingLost => "a setting that was changed is lost",
         ClosedBecause::LocksLost => "locks that were changed are lost",
+        ClosedBecause::ErasureLost => "records were erased, and the restore has undone that",
         ClosedBecause::NoCommonLabel => "no label covers both its earlier and its last one",
         ClosedBecause::Renamed => "another bucket has its name, so it has lost its policy",
     }

@@ -1,18 +1,22 @@
-//! Keeps an import from bringing an erased record back in silence.
+//! Finds the erased records among an import's files before they are sent, so that it skips them and goes on.
 //!
-//! A note of erasure has the record's key, length and ETag, and nothing else is kept for this. So a file is recognised
-//! only if its ETag can be computed again: an MD5, or that of parts with a usual length.
+//! The cluster compares a file's digests with the bucket's marks, as its commit would. A record that was erased below
+//! feature level 11, or at another site, has only a note with its key, length and ETag. Such a file is recognised only if
+//! its ETag can be computed again: an MD5, or that of parts with a usual length.
 
 use super::parts::PartUpload;
 use super::target::Target;
 use crate::source::{Source, SourceFile};
 use anyhow::{Context, Result};
 use cli::client::s3_client::refusal;
+use messages::metadata::{ContentDigests, MarkMatch};
 use reqwest::Method;
 use seal::md5::Md5;
 use serde::Deserialize;
+use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
-use types::attributes::ChecksumAlgorithm::Sha256;
+use types::attributes::ChecksumAlgorithm::{self, Sha256};
+use types::attributes::MarkCheck;
 use types::size::MIB;
 
 /// The lengths of parts that S3 clients choose, in MiB.
@@ -24,6 +28,11 @@ pub(super) struct ErasedKey {
     key: String,
     erased_by: Option<u64>,
     notes: Vec<Note>,
+    /// The destructions that have left marks.
+    #[serde(default)]
+    marked_by: Vec<u64>,
+    /// The one that the digests in the question match.
+    mark: Option<MarkMatch>,
 }
 
 #[derive(Deserialize)]
@@ -41,6 +50,8 @@ struct Note {
 pub(super) enum Verdict {
     Other,
     Erased(u64),
+    /// It has the length of a mark, and no digest tells the two apart. Its commit would be refused.
+    Alike(u64),
     Unknown(u64),
 }
 
@@ -49,39 +60,70 @@ pub(super) fn erased_keys<'n>(
     target: &Target<'_>,
     names: impl Iterator<Item = &'n str>,
 ) -> Result<HashMap<String, ErasedKey>> {
-    let location = &target.location;
-    let keys: Vec<_> = names
-        .map(|name| format!("{}{name}", location.prefix))
-        .collect();
+    let prefix = &target.location.prefix;
     if !target.exists() {
         return Ok(HashMap::new());
     }
+    let found = ask(
+        target,
+        &names.map(|name| format!("{prefix}{name}")).collect(),
+    )?;
+    let named = |it: ErasedKey| Some((it.key.strip_prefix(prefix)?.to_owned(), it));
+    Ok(found.into_iter().filter_map(named).collect())
+}
+
+fn ask(target: &Target<'_>, keys: &Value) -> Result<Vec<ErasedKey>> {
+    let location = &target.location;
     let request = target.client.prepare(Method::POST, &location.bucket);
     let request = request.query(&[("erased", ""), ("prefix", &location.prefix)]);
-    let found: Vec<ErasedKey> = match request.body(serde_json::to_vec(&keys)?).persistent().send() {
-        // The gateway runs an earlier build.
-        Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 412) => Vec::new(),
-        answer => serde_json::from_slice(&answer.context("asking for erased records")?.body)?,
-    };
-    let named = |it: ErasedKey| Some((it.key.strip_prefix(&location.prefix)?.to_owned(), it));
-    Ok(found.into_iter().filter_map(named).collect())
+    Ok(
+        match request.body(serde_json::to_vec(keys)?).persistent().send() {
+            // The gateway runs an earlier build.
+            Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 412) => Vec::new(),
+            answer => serde_json::from_slice(&answer.context("asking for erased records")?.body)?,
+        },
+    )
 }
 
 impl ErasedKey {
     /// Reads the file. Also returns its SHA-256.
-    pub(super) fn judge(&self, source: &Source, file: &SourceFile) -> Result<(Verdict, String)> {
+    pub(super) fn judge(
+        &self,
+        source: &Source,
+        target: &Target<'_>,
+        file: &SourceFile,
+    ) -> Result<(Verdict, String)> {
         let mut etags = Etags::new(file.length, self.notes.iter().flat_map(|note| &note.etags));
-        let mut reader = source.reader(file, &[], &[Sha256]);
+        let algorithms = [&MarkCheck::OF_OBJECTS[..], &[ChecksumAlgorithm::Md5]].concat();
+        let mut reader = source.reader(file, &[], &algorithms);
         while let Some(piece) = reader.next(8 * MIB)? {
             etags.update(&piece.bytes);
         }
-        let sha256 = hex::encode(&reader.finish()?.of(Sha256).value);
-        let etags = etags.finish();
+        let (sums, etags) = (reader.finish()?, etags.finish());
+        let sha256 = hex::encode(&sums.of(Sha256).value);
+        let mut mark = None;
+        if !self.marked_by.is_empty() {
+            let digests = ContentDigests {
+                length: file.length,
+                etags: etags.clone(),
+                checksums: algorithms.iter().map(|it| sums.of(*it).clone()).collect(),
+                erased_ranges: Vec::new(),
+            };
+            let found = ask(target, &json!([{ "key": self.key, "digests": digests }]))?;
+            mark = found.first().and_then(|it| it.mark);
+        }
         // Another store's ETag may have been carried over.
         let has_etag = |etag: &String| {
             etags.contains(etag) || source.bucket().is_some() && file.revision.contains(etag)
         };
-        Ok((self.verdict(file.length, has_etag), sha256))
+        let verdict = match (mark, self.verdict(file.length, has_etag)) {
+            (Some(mark), _) if mark.is_certain => Verdict::Erased(mark.destruction),
+            (_, erased @ Verdict::Erased(_)) => erased,
+            (Some(mark), _) => Verdict::Alike(mark.destruction),
+            (None, Verdict::Unknown(number)) if self.marked_by.contains(&number) => Verdict::Other,
+            (None, by_notes) => by_notes,
+        };
+        Ok((verdict, sha256))
     }
 
     fn verdict(&self, length: u64, has_etag: impl Fn(&String) -> bool) -> Verdict {
@@ -181,6 +223,8 @@ mod tests {
             key: String::new(),
             erased_by: Some(3),
             notes: vec![shard],
+            marked_by: Vec::new(),
+            mark: None,
         };
         let verdict = |key: &ErasedKey, length, etag: &str| key.verdict(length, |it| it == etag);
         assert_eq!(verdict(&key, 10, "first"), Verdict::Erased(3));

@@ -21,7 +21,8 @@ pub(super) const SOURCE_STAMP: &str = "x-strongroom-source-stamp";
 /// The header for [`crc_of`].
 pub(super) const CRC: &str = "x-amz-checksum-crc64nvme";
 /// Refusals that concern one object. Any other one would meet the next object as well, and ends the import.
-const OBJECT_REFUSALS: [&str; 5] = [
+const OBJECT_REFUSALS: [&str; 6] = [
+    "RecordErased",
     "MetadataTooLarge",
     "InvalidTag",
     "BadRequest",

@@ -16,8 +16,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gateway::BodyDigests;
 use parking_lot::Mutex;
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use types::attributes::ChecksumAlgorithm::{Crc64Nvme, Sha256};
+use types::attributes::MarkCheck;
 use types::size::{KIB, MIB};
 
 /// Longer files have a request of their own.
@@ -59,6 +61,8 @@ pub(super) struct Transfer<'a> {
     pub(super) done_bytes: AtomicU64,
     /// With the SHA-256 of each file that has arrived.
     results: Mutex<(Totals, Spool<String>)>,
+    /// The names of the erased records that are brought back.
+    returning: Mutex<HashSet<String>>,
 }
 
 enum Outcome {
@@ -98,6 +102,7 @@ impl<'a> Transfer<'a> {
             is_dry,
             done_bytes: AtomicU64::new(0),
             results,
+            returning: Mutex::default(),
         })
     }
 
@@ -142,7 +147,11 @@ impl<'a> Transfer<'a> {
 
     /// Whether a file is copied whose key has had an erased record.
     fn may_return(&self, job: &Job, key: &ErasedKey) -> Result<bool> {
-        let (name, (verdict, sha256)) = (&job.file.name, key.judge(self.source, &job.file)?);
+        let name = &job.file.name;
+        let (verdict, sha256) = key.judge(self.source, self.target, &job.file)?;
+        if self.target.brings_back && matches!(verdict, Verdict::Erased(_) | Verdict::Alike(_)) {
+            self.returning.lock().insert(name.clone());
+        }
         let stored = job
             .stored
             .as_ref()
@@ -156,9 +165,16 @@ impl<'a> Transfer<'a> {
             Verdict::Erased(number) if self.target.brings_back => {
                 format!("destruction {number} has erased it, and it is brought back")
             }
-            Verdict::Erased(number) => {
+            Verdict::Alike(number) if self.target.brings_back => format!(
+                "destruction {number} has erased a record with this key and length. This file is copied, and may be that record"
+            ),
+            Verdict::Erased(number) | Verdict::Alike(number) => {
+                let what = match verdict {
+                    Verdict::Erased(_) => "it, or a member of it",
+                    _ => "a record with this key and length, and no digest tells the two apart",
+                };
                 let detail = format!(
-                    "destruction {number} has erased it, or a member of it, so it is left out; --bring-back-erased copies it"
+                    "destruction {number} has erased {what}, so it is left out; --bring-back-erased copies it"
                 );
                 self.findings.add(Kind::Erased, name, detail)?;
                 self.done_bytes.fetch_add(job.file.length, Relaxed);
@@ -312,7 +328,7 @@ impl<'a> Transfer<'a> {
         Ok(described)
     }
 
-    /// The headers with which an object keeps its ETag and its date.
+    /// The headers with which an object keeps its ETag and its date, or passes the mark of its erasure.
     fn original(&self, file: &SourceFile) -> Vec<(String, String)> {
         let (etag, date) = file.etag_and_date();
         let headers = [
@@ -320,7 +336,9 @@ impl<'a> Transfer<'a> {
             ("x-strongroom-original-date", date),
         ];
         let headers = headers.into_iter().filter(|_| self.target.carries_over);
+        let is_returning = self.returning.lock().contains(&file.name);
         headers
+            .chain(is_returning.then_some((MarkCheck::HEADER, "true")))
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect()
     }

@@ -91,6 +91,7 @@ impl<'a> Round<'a> {
                     is_fresh = true;
                     continue;
                 }
+                Err(Err(error)) if is_destroyed_there(&error) => error,
                 Err(Err(error)) => refused().ok_or(error)?,
             };
             self.troubles
@@ -233,6 +234,10 @@ impl<'a> Round<'a> {
         }
         Ok(())
     }
+}
+
+fn is_destroyed_there(error: &anyhow::Error) -> bool {
+    refusal(error).is_some_and(|it| Reason::VersionDestroyed.is_in_text(&it.to_string()))
 }
 
 /// An object was left out or erased after some of it had arrived.

@@ -6,6 +6,7 @@
 mod buckets;
 mod cluster;
 mod directories;
+mod erasures;
 mod locks;
 
 use crate::fixture::{Machine, MemoryLog, Outage, key, profile};

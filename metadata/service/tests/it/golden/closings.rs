@@ -21,6 +21,7 @@ pub(super) fn rows(g: &mut Samples) {
             object_access: 11,
             removed_before_sharing: 12,
             forgotten_lock: 13,
+            erasure: 0,
         },
         removed: 14,
         last_label: "level 2".parse().ok(),

@@ -1,4 +1,5 @@
-//! Samples for feature level 9: exact erasures, past states, and objects that replication leaves out.
+//! Samples for feature level 9: exact erasures, past states, and objects that replication leaves out. And for level 11:
+//! marks, and destroyed mirrors.
 
 use super::Samples;
 use super::transfers::incoming;
@@ -94,6 +95,14 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
                 for_erasure: false,
             },
         ),
+        ("leave mark", T::Erase(EraseStep::Mark(mark()))),
+        (
+            "admit destroyed",
+            T::Admit {
+                by: 1,
+                destroyed: bucket,
+            },
+        ),
         ("open guarded transfer", T::Open(open)),
         ("open the way back", T::Open(way_back)),
     ];
@@ -117,7 +126,21 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     steps.into_iter().chain([ask]).collect()
 }
 
-pub(super) fn refusals() -> [(&'static str, Refusal); 8] {
+fn mark() -> NewMark {
+    let digest = |kind, value| MarkedDigest { kind, value };
+    NewMark {
+        place: (object(), VERSION),
+        index: 1,
+        row: MarkRow {
+            destruction: 7,
+            length: 11,
+            digests: vec![digest(None, 12), digest(Some(13), 14)],
+            ranges: vec![15],
+        },
+    }
+}
+
+pub(super) fn refusals() -> [(&'static str, Refusal); 11] {
     [
         ("inexact erasure", TransferRefusal::Inexact),
         ("sender behind", TransferRefusal::SenderBehind(7)),
@@ -127,6 +150,9 @@ pub(super) fn refusals() -> [(&'static str, Refusal); 8] {
         ("other list", TransferRefusal::OtherList),
         ("former source", TransferRefusal::FormerSource),
         ("receipt forgotten", TransferRefusal::ReceiptForgotten(7)),
+        ("mirror destroyed", TransferRefusal::MirrorDestroyed(7)),
+        ("version destroyed", TransferRefusal::VersionDestroyed(7)),
+        ("not destroyed", TransferRefusal::NotDestroyed(7)),
     ]
     .map(|(name, refusal)| (name, Refusal::Transfer(refusal)))
 }
@@ -156,9 +182,13 @@ pub(super) fn rows(g: &mut Samples) {
         }],
         buckets: vec![BUCKET],
         is_final: true,
+        marks: 0,
     };
     g.check_row("erasure outcome", &ERASURE_OUTCOMES, &(7, 1), &outcome);
     g.check_row("erased version", &ERASED_VERSIONS, &VERSION, &());
+    g.check_row("mark", &MARKS, &mark().place, &mark().row);
+    let source = format!("version/{IDENTITY}");
+    g.check_row("destroyed source", &DESTROYED_SOURCES, &source, &BUCKET);
     let state = PastStateRow {
         number: 4_000_000_001,
         created: WallTime(1_700_000_000_000),

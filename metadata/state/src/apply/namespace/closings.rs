@@ -59,6 +59,15 @@ pub(super) fn note_removal(
     change(txn, bucket, |row| row.removed = revision)
 }
 
+/// Records that a revision leaves the mark of an erased record.
+pub(super) fn note_erasure(
+    txn: &mut Txn<'_>,
+    bucket: BucketId,
+    revision: u64,
+) -> Result<(), StoreError> {
+    change(txn, bucket, |row| row.marks.erasure = revision)
+}
+
 /// Records a new setting, if it decides who has access.
 pub(super) fn note_setting(txn: &mut Txn<'_>, set: &SetBucketSetting) -> Result<(), StoreError> {
     if !set.kind.decides_access() {

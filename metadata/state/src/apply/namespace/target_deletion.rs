@@ -10,6 +10,7 @@ use super::erasure::{by_key, queue};
 use super::object_lock::{self, RemovableVersion};
 use super::{datasets, delete_bucket, past_states, uploads, versioning};
 use crate::apply::ApplyError;
+use crate::apply::transfers::destroyed;
 use crate::feature_level;
 use crate::queries::datasets::is_in_datasets;
 use crate::queries::erasure::by_key::unclean_version;
@@ -41,6 +42,7 @@ pub(in crate::apply) fn delete(
                 return Ok(true);
             };
             if !DROPPED_DATASETS.contains(txn, id)? {
+                destroyed::note_version(txn, *id, &version)?;
                 let end = end_of_sharers(txn, &version)?;
                 datasets::drop(txn, *id)?;
                 past_states::end_before(txn, version.source, end)?;
@@ -71,12 +73,14 @@ pub(in crate::apply) fn delete(
             let named = named.take(MAX_DATASETS_REMOVED);
             let named: Vec<_> = named.collect::<Result<_, _>>()?;
             if !named.is_empty() {
+                destroyed::note_bucket(txn, *id)?;
                 for (_, row) in named {
                     datasets::drop(txn, row.dataset)?;
                 }
                 return Ok(false);
             }
             let is_empty = remove_next(txn, *id, target)?;
+            destroyed::note_bucket(txn, *id)?;
             if is_empty {
                 delete_bucket(txn, *id)?;
             }

@@ -5,6 +5,7 @@
 //! [sweep](super::sweep), since they may be more than one command may change.
 
 use super::blobs::{self, MAX_COMMIT_ROWS, NewBlob};
+use super::erasure::marks;
 use super::objects::check_expected_version;
 use super::versions::VersionRules;
 use super::{copy_records, losses, object_lock, recoding, tags, usage, versions};
@@ -306,7 +307,7 @@ pub(in crate::apply) fn clear_bucket(txn: &mut Txn<'_>, bucket: BucketId) -> App
         abort_fenced(txn, bucket)?;
         return Ok(Reply::Done);
     }
-    if abort_next(txn, &bucket.bytes())? {
+    if !marks::clear(txn, bucket)? && abort_next(txn, &bucket.bytes())? {
         DELETED_BUCKETS.delete(txn, &bucket);
     }
     Ok(Reply::Done)
@@ -368,7 +369,7 @@ pub(in crate::apply) fn mark_bucket_deleted(
     bucket: BucketId,
 ) -> Result<(), StoreError> {
     let first = UPLOADS.scan(txn, &bucket.bytes()).next().transpose()?;
-    if first.is_some() {
+    if first.is_some() || marks::has_any(txn, bucket)? {
         DELETED_BUCKETS.put(txn, &bucket, &());
     }
     Ok(())

@@ -9,7 +9,7 @@
 //! transfer's base. The transfers of a bucket arrive with rising numbers. From feature level 9 on, a mirror shows
 //! something older than before only if it is asked to.
 
-use super::{name_state, named_id};
+use super::{destroyed, name_state, named_id};
 use crate::apply::namespace::blobs::writable_bucket;
 use crate::apply::namespace::lifecycle::NO_REQUEST;
 use crate::apply::namespace::{datasets, next_revision, past_states};
@@ -54,6 +54,7 @@ fn admit(rows: &impl Rows, transfer: &IncomingTransfer) -> Result<Admitted, Appl
     let (id, record) = (transfer.bucket, &transfer.record);
     let site = site_of(rows, transfer.from)?.ok_or(TransferRefusal::NoSuchSite)?;
     let bucket = BUCKETS.get(rows, &id)?.ok_or(Refusal::NoSuchBucket)?;
+    destroyed::check(rows, transfer)?;
     let paired = site
         .label_here(&transfer.label)
         .ok_or(TransferRefusal::LabelNotPaired)?;

@@ -1,5 +1,6 @@
 //! Sites, and the transfers to and from them (`docs/design/transfers.md`).
 
+pub(super) mod destroyed;
 pub(super) mod exports;
 mod mirrors;
 mod unsent;
@@ -90,6 +91,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &TransferCommand
             Err(Refusal::LevelTooLow.into())
         }
         TransferCommand::Erase(step) => erasure::step(txn, step),
+        TransferCommand::Admit { by, destroyed } => destroyed::admit(txn, *by, *destroyed),
         TransferCommand::LeaveOut {
             bucket,
             number,

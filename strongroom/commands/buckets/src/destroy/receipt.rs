@@ -103,6 +103,13 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
         vec!["NOT CHECKED".to_owned(), format!("{target}: {why}")]
     }));
     rows.extend(list_rows(receipt));
+    if receipt.marks > 0 {
+        let marks = format!(
+            "{} keyed marks of keys, lengths and digests stay in the buckets, and refuse these records if they come again",
+            receipt.marks
+        );
+        rows.push(vec!["marks".to_owned(), marks]);
+    }
     let others = [
         ("because", receipt.reason.clone()),
         (
@@ -294,6 +301,7 @@ mod tests {
             unknown_copies: String::new(),
             exports: Vec::new(),
             received_from: Vec::new(),
+            marks: 0,
             signed: now.as_secs(),
         };
         let signed = |by: &Authority, role| {

@@ -82,6 +82,11 @@ enum Action {
         #[command(flatten)]
         bucket: BucketChoice,
     },
+    /// Take transfers again of a mirror or a data set version that was destroyed here; two operators run the same
+    Admit {
+        /// The id that it had, as the refusal of the transfer gives it
+        id: BucketId,
+    },
     /// Decline the record erasures that another site asks for in a bucket
     Decline(BucketChoice),
     /// Replace this cluster's site key, so that no medium that was made for it opens any more
@@ -160,6 +165,15 @@ pub fn run(options: Options) -> Result<()> {
                 &site,
                 &format!("no approval of {} for {site} is left", bucket.bucket),
             )
+        }
+        Action::Admit { id } => {
+            let is_admitted = cluster
+                .ask(async |servers: &RemoteMetadata| Ok(servers.admit_destroyed(id).await?))?;
+            let about = format!(
+                "the other site may send again what was destroyed here as #{}",
+                id.get()
+            );
+            waiting_or_done(cluster, is_admitted, &about, "it is admitted")
         }
         Action::Decline(bucket) => {
             cluster.ask(async |servers: &RemoteMetadata| {

@@ -11,6 +11,7 @@
 //! it with its commit, and a copy of an erased version is refused.
 
 pub(in crate::apply) mod by_key;
+pub(in crate::apply) mod marks;
 pub(in crate::apply) mod queue;
 mod replace;
 
@@ -47,6 +48,7 @@ pub(in crate::apply) fn step(txn: &mut Txn<'_>, step: &EraseStep) -> ApplyResult
             let end = verdict.obstacle.map_or(QueueEnd::Clean, QueueEnd::Remains);
             queue::end(txn, at, row, end)?;
         }
+        EraseStep::Mark(mark) => marks::add(txn, mark)?,
         EraseStep::Forget => {
             for at in stale_rows(txn)? {
                 ERASURE_QUEUE.delete(txn, &at);
