@@ -83,16 +83,21 @@ class BucketReader:
         def may_go(name: Name, *kinds: str) -> bool:
             return is_deleting and destruction.kind in kinds and destruction.names(bucket, name)
 
+        if is_deleting and destruction.kind in ("bucket", "dataset"):
+            self.hall.may_refuse_transfers = True
         if (found := self.datasets()) is None:
             if bucket.locked or not may_go(Name(""), "bucket"):
                 self.end("a bucket stays", f"{bucket} is gone")
             del self.hall.buckets[bucket.name]
+            self.hall.refused_senders |= bucket.senders
             return False
         for number, dataset in list(bucket.datasets.items()):
             if found.get(number) != dataset.identity:
                 if not may_go(Name("", number), "bucket", "dataset"):
                     self.end("a data set version stays", f"v{number} of {bucket} is gone")
                 bucket.remove_dataset(number)
+                if destruction.kind == "dataset":
+                    self.hall.refused_versions.add(dataset.identity)
         return True
 
     def check_contents(self) -> None:
@@ -106,11 +111,22 @@ class BucketReader:
         for name, response in zip(names, responses, strict=True):
             expected = bucket.names.get(name)
             outcomes = [expected, *bucket.also.pop(name, ())]
+            is_certain = len(outcomes) == 1
             bucket.show(name, shown := self.check_name(name, response, outcomes))
+            if expected and is_certain and self.was_erased(name, expected, shown):
+                bucket.marks[name.key, expected.body] = expected
             if shown and not name.version_id and name not in listed:
                 self.report("an object is listed", f"{bucket.describe(name)} is not")
             if not shown and name.dataset and name in listed:
                 bucket.notes.setdefault(name, expected.number if expected else 0)
+
+    def was_erased(self, name: Name, expected: Entry, shown: Entry | None) -> bool:
+        """Whether the erasure under way has changed a name that nothing else could change."""
+        destruction = self.hall.destruction
+        if not destruction or not destruction.is_erasure or (shown and shown.body == expected.body):
+            return False
+        may_remove = destruction.may_remove(self.bucket, name, expected)
+        return may_remove or destruction.may_rewrite(expected)
 
     def check_name(
         self, name: Name, response: Response, outcomes: list[Entry | None]

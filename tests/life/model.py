@@ -82,9 +82,13 @@ class Bucket:
     etags: dict[tuple[str, str], bytes] = field(default_factory=dict)
     # Erased objects of data set versions, of which a note stays. 0: it has arrived as a note.
     notes: dict[Name, int] = field(default_factory=dict)
+    # The keys and bytes that it refuses, since they were erased from it.
+    marks: dict[tuple[str, bytes], Entry] = field(default_factory=dict, repr=False)
     upload: tuple[str, str, str, Entry] | None = None
 
     is_mirror: bool = False
+    # The buckets that have sent to it, by the steps that made them.
+    senders: set[int] = field(default_factory=set)
     shows_moment: int = 0
     # The steps of its last promotion or demotion, and of its last contact with its mirror.
     has_role_since: int = 0
@@ -181,7 +185,7 @@ class Destruction:
     last_write: int = 0
     # "waiting", "deleting", or "deleted" while keys are replaced.
     stage: str = "waiting"
-    # The writes, data set versions, and names outside the model that were left after the deletion.
+    # The writes, and the names outside the model, that were left after the deletion.
     left: set[Hashable] = field(default_factory=set)
     # Of an erasure that is done: when, and whether the other site has decided about it.
     ended: int = 0
@@ -262,6 +266,11 @@ class Hall(Holdings):
 
     # By the step that made them, also those that were deleted since.
     all_buckets: dict[int, Bucket] = field(default_factory=dict)
+    # What no transfer brings again: buckets whose mirror was destroyed, and destroyed identities.
+    refused_senders: set[int] = field(default_factory=set)
+    refused_versions: set[str] = field(default_factory=set)
+    # A restore may undo an admission, and the cluster's own versions are destroyed with a bucket.
+    may_refuse_transfers: bool = False
     named_key_works: bool = True
     reader_key_works: bool = True
     is_denied: bool = False
@@ -289,6 +298,10 @@ class Hall(Holdings):
     is_recovering: bool = False
     # What has happened here. It explains findings, and decides nothing.
     past: set[str] = field(default_factory=set)
+
+    def may_have_erased(self, number: int) -> bool:
+        erasures = (it for it in (self.destruction, *self.erasures) if it)
+        return any(it.stage != "waiting" and number in it.contents for it in erasures)
 
     @property
     def is_serving(self) -> bool:

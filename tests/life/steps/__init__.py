@@ -22,6 +22,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     mounting,
     objects,
     replication,
+    returns,
     slips,
     upkeep,
     volumes,
@@ -74,6 +75,9 @@ KINDS = {
     "drains": Kind(1),
     "directories": Kind(0, ("access", "labels", "backups"), every=7),
     "chains": Kind(0, ("transfers", "replication", "datasets", "erasure"), every=11),
+    "returns": Kind(
+        0, ("erasure", "import", "destruction", "transfers", "replication", "datasets"), every=15
+    ),
     "mounts": Kind(0, ("datasets", "access", "labels", "shards", "erasure"), every=12),
     "clocks": Kind(
         0,

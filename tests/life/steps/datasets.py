@@ -14,6 +14,7 @@ from ..judge import BucketReader
 from ..life import Life
 from ..model import DATASETS, KEYS, Bucket, Dataset, Entry, Name
 from ..site import PATIENCE, Answer
+from .marks import check_absent, check_left_out, without_erased
 from .table import Refused, accepted, each, step
 
 
@@ -72,7 +73,7 @@ def fork(life: Life, source: Bucket, number: int, target: Bucket) -> None:
         # Without the client's key there is no copy, and the command says so.
         if answer.ok or entry.key != "client"
     }
-    store(target, copies, answer)
+    store(target, without_erased(life, target, copies, is_own=source is target), answer)
 
 
 def store(bucket: Bucket, entries: dict[str, Entry | None], answer: Answer) -> None:
@@ -205,7 +206,13 @@ def import_bucket(life: Life, source: Bucket, target: Bucket) -> None:
     upload(life, target, source.view(), answer)
 
 
-def upload(life: Life, bucket: Bucket, files: dict[str, Entry | None], answer: Answer) -> None:
+def upload(
+    life: Life,
+    bucket: Bucket,
+    files: dict[str, Entry | None],
+    answer: Answer,
+    brings_back: bool = False,
+) -> None:
     """The cluster cannot know that these are copies. An equal object may be left alone."""
     before, noted = bucket.view(), {(name.key, number) for name, number in bucket.notes.items()}
     entries = {}
@@ -213,8 +220,6 @@ def upload(life: Life, bucket: Bucket, files: dict[str, Entry | None], answer: A
     left_out = re.findall(r"erased +(\w):", answer.out) or [
         it["name"] for it in documents(answer) if it.get("finding") == "erased"
     ]
-    if left_out and not any(it.erasures or it.destruction for it in life.halls.values()):
-        life.report(Promise.TRUE, "only an erased record is left out", answer.out)
     for key, entry in files.items():
         equal = before[key] if entry and key in before and before[key].body == entry.body else None
         entries[key] = entry and replace(
@@ -222,11 +227,15 @@ def upload(life: Life, bucket: Bucket, files: dict[str, Entry | None], answer: A
         )
         if equal:
             bucket.allow(Name(key), before[key])
-        elif entry and (key, entry.number) in noted:
+        elif entry and (key, entry.number) in noted and not brings_back:
             check_return(life, bucket, key, entry, answer)
             bucket.allow(Name(key), before.get(key))
         if entry and key in left_out:
+            check_left_out(life, bucket, key, entry)
             bucket.allow(Name(key), before.get(key))
+        if entry and (key, entry.body) in bucket.marks and not (equal or brings_back):
+            check_absent(life, bucket, key, entry)
+            del entries[key]
     store(bucket, entries, answer)
 
 

@@ -12,6 +12,8 @@ from ..s3 import Response
 from ..site import Answer
 from .datasets import check_return, differing
 
+STAYS_DESTROYED = "what was destroyed is not received again"
+
 
 def other(site: str) -> str:
     return "b" if site == "a" else "a"
@@ -36,6 +38,8 @@ def receive(life: Life, source: Bucket, state: State, answer: Answer) -> Bucket 
     if not mirror.is_mirror:
         # The judge checks that the bucket is as it was.
         return mirror
+    if answer.ok:
+        mirror.senders.add(source.made)
     reader, before = BucketReader(life, mirror), State(mirror.shows_moment, mirror.view())
     # A mirror of a bucket with object lock gets versioning.
     mirror.versioning = reader.call("get_bucket_versioning").fields.get("Status", "")
@@ -53,6 +57,9 @@ def receive(life: Life, source: Bucket, state: State, answer: Answer) -> Bucket 
     )
     state = next(fitting, candidates[0])
     if state is not before:
+        if source.made in life.hall(mirror).refused_senders:
+            detail = f"{source} has filled {mirror} again, without an admission"
+            life.report(Promise.TRUE, STAYS_DESTROYED, detail)
         check_direction(life, source, before, state)
         install(life, mirror, 0, state.objects, answer)
         mirror.forgotten -= {entry.number for entry in state.objects.values()}
@@ -108,6 +115,7 @@ def install(
     life: Life, mirror: Bucket, dataset: int, objects: dict[str, Entry], answer: Answer | None
 ) -> None:
     noted = {(name.key, number) for name, number in mirror.notes.items()}
+    noted |= {(key, entry.number) for (key, _), entry in mirror.marks.items()}
     for key in KEYS:
         name, sent = Name(key, dataset), objects.get(key)
         entry = sent and Entry(sent.number, sent.body, ("received", key, sent.write), key=sent.key)
@@ -121,7 +129,7 @@ def install(
         if entry:
             forms = life.rewrites.get(entry.number, ())
             mirror.allow(name, *(replace(entry, body=body) for body in forms))
-            if entry.number in erased_contents(life):
+            if entry.number in erased_contents(life) or (key, entry.body) in mirror.marks:
                 mirror.allow(name, None)
 
 
@@ -129,6 +137,8 @@ def add_version(
     life: Life, mirror: Bucket, number: int, dataset: Dataset, objects: dict[str, Entry]
 ) -> None:
     if number not in mirror.datasets:
+        if dataset.identity in life.hall(mirror).refused_versions:
+            life.report(Promise.TRUE, STAYS_DESTROYED, f"v{number} of {mirror} is back")
         mirror.datasets[number] = dataset
         install(life, mirror, number, objects, None)
         # A difference does not carry an erasure, so the mirror may show its own copy of the record.

@@ -9,6 +9,7 @@ from ..life import Life
 from ..model import BUCKETS, KEYS, Bucket, Entry, Name
 from ..s3 import CLIENT_KEY, Response
 from ..site import NAMED_KEY
+from .marks import check_marks
 from .table import Refused, accepted, each, step
 
 KEY_HEADERS = {
@@ -136,8 +137,11 @@ def copy(life: Life, source: Bucket, dataset: int, key: str, target: Bucket, to:
     entry = source.view(dataset)[key]
     headers = {f"CopySource{name}": it for name, it in CLIENT_KEY.items() if entry.key == "client"}
     original = f"{source.s3_name(dataset)}/{key}"
-    response = clear(life.s3(target, "copy_object", Key=to, CopySource=original, **headers))
-    note_write(target, to, entry.copy(life.new_write(), ""), response)
+    response = life.s3(target, "copy_object", Key=to, CopySource=original, **headers)
+    # A copy onto its own key brings nothing back.
+    if (source, key) != (target, to):
+        check_marks(life, target, to, entry, response)
+    note_write(target, to, entry.copy(life.new_write(), ""), clear(response))
 
 
 @step("objects", 1, lambda life: each([it for it in life.writable() if not it.upload], KEYS))

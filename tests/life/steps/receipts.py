@@ -62,7 +62,6 @@ def note_what_is_left(life: Life, site: str, destruction: Destruction) -> None:
     for bucket in hall.buckets.values():
         names = BucketReader(life, bucket).other_names()
         destruction.left |= {(bucket.made, name) for name, _ in names}
-        destruction.left |= {(bucket.made, it) for it in bucket.datasets.values()}
 
 
 def remains(
@@ -70,9 +69,6 @@ def remains(
 ) -> Iterator[tuple[str, bytes]]:
     """What the operators have named, and its copies. The judge has just read the model's names."""
     hall = life.halls[site]
-    if destruction.dataset and (destruction.made, destruction.dataset) not in destruction.left:
-        # The judge has seen it go. A transfer may have brought it again.
-        return
     for bucket, name, entry in hall.entries():
         # A data set version shares its objects with its bucket, so their copies are not its own.
         is_copy = not entry.originals.isdisjoint(destruction.named) and not destruction.dataset

@@ -45,6 +45,12 @@ def replicate(life: Life, bucket: Bucket, options: str = "") -> None:
     if answer.ok:
         bucket.last_confirmed = bucket.offered[-1]
         check_requests(life, bucket, mirror, life.moment)
+    elif "site admit" in answer.text:
+        if not life.halls[other(bucket.site)].may_refuse_transfers:
+            life.report(Promise.ENDS, "replication goes on", answer.text[-400:])
+        # Only a destroyed version may have stayed behind.
+        bucket.last_confirmed = None
+        raise Refused
     elif has_no_obstacle(life, bucket, mirror) and not waits_for_named_key(mirror, answer):
         plain = {key for key, it in bucket.view().items() if not it.key}
         if not is_partial or plain & set(differing_keys(life, bucket, mirror)):
