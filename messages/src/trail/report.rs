@@ -53,8 +53,10 @@ impl AuditFilter {
     }
 
     /// If a name is `DIRECTORY:NAME`: what all spellings of that person have in common. No user's name has a colon.
+    /// The name of an identity provider is an address, and its subjects are compared exactly, as in policies.
     pub fn person(name: &str) -> Option<String> {
-        name.contains(':').then(|| folded_person(name))
+        let (source, _) = name.split_once(':')?;
+        (!source.contains(['.', '/'])).then(|| folded_person(name))
     }
 
     /// Whether wanted records may be missing because of a gap.
@@ -264,6 +266,7 @@ mod tests {
             (user("corp:ALee"), by("corp:alee"), true),
             (user("sso:jörg"), by("sso:JO\u{308}RG"), true),
             (user("corp:ALe"), by("corp:alee"), false),
+            (user("idp.test:Ab"), by("idp.test:ab"), false),
             (user("Bob"), by("bob"), false),
             (object("b", "ä"), record("b", "a\u{308}", "x"), true),
             (object("b", "a\u{308}/1"), all("b", "ä/"), true),

@@ -7,7 +7,7 @@ use cli::client::s3_client::refusal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use types::BucketName;
-use types::spelling::{folded_person, person_forms};
+use types::spelling::{folded_person, unicode_forms};
 
 /// A change is made again on top of a colleague's, so often.
 const REPEATS: usize = 4;
@@ -157,14 +157,14 @@ impl Share {
         let mut condition =
             json!({ "DateLessThanEquals": { "aws:CurrentTime": format!("{until}{END_OF_DAY}") } });
         if let Some(person) = person {
-            let person = folded_person(person);
             // With a variable, the condition could hold for everybody.
             let named = person
                 .split_once(':')
                 .filter(|it| !it.0.is_empty() && !it.1.is_empty() && !it.1.contains("${"));
             let (directory, name) =
                 named.context("write a person as DIRECTORY:NAME, such as corp:ann")?;
-            let names = match &person_forms(name)[..] {
+            // Policies ignore the letter case of a person, and not the Unicode form.
+            let names = match &unicode_forms(name)[..] {
                 [name] => json!(name),
                 forms => json!(forms),
             };
@@ -207,7 +207,7 @@ impl Share {
                 .to_owned(),
         };
         let mut expected = share.statement().ok()?;
-        // A single name may have any spelling.
+        // Earlier builds wrote only one form.
         if let Some((key, name)) = named.filter(|(_, name)| name.is_string()) {
             expected["Condition"]["StringEquals"] = json!({ key: name });
         }
@@ -245,17 +245,17 @@ mod tests {
         }
     }
 
-    /// A session has its person in lower case, and in the Unicode form of the directory.
+    /// A session has its person in the Unicode form of the directory.
     #[test]
     fn a_person_is_shared_with_in_any_spelling() {
-        let of = |person| share("corpus--v1", "role/team", Some(person));
+        let of = |person: &str| share("corpus--v1", "role/team", Some(person));
         for (typed, names) in [
-            ("Corp:ALee", json!("alee")),
-            ("corp:JO\u{308}RG", json!(["jörg", "jo\u{308}rg"])),
+            ("corp:ALee", json!("ALee")),
+            ("corp:Jo\u{308}rg", json!(["Jo\u{308}rg", "Jörg"])),
         ] {
             let statement = of(typed).statement().unwrap();
             assert_eq!(statement["Condition"]["StringEquals"]["corp:sub"], names);
-            assert!(of(typed).is_like(&statement));
+            assert!(of(&folded_person(typed)).is_like(&statement));
         }
     }
 
