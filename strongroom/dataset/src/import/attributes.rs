@@ -185,7 +185,7 @@ impl<'a> Attributes<'a> {
             Err(error) => match status(&error) {
                 Some(404 | 410) => Ok(None),
                 Some(400) => Err(Kind::Refused.because(
-                    "the object in the bucket stays as it is, since it needs a key that the import cannot use: a client's key, or a disabled one",
+                    "the object in the bucket stays as it is, since it is encrypted with a client's key (SSE-C)",
                 )),
                 Some(403) => Err(Kind::Refused.because(
                     "the object in the bucket stays as it is, since you may not read its key and metadata (s3:GetObject)",
