@@ -72,8 +72,13 @@ def _furnish(site: Site) -> None:
         with open("credentials", "a") as file:
             file.write(key.replace(f"[{user}]", f"[{site.name}-{person}]") + "\n")
     _must(site.run(f"kms-key add {NAMED_KEY}"))
-    (first_key,) = (site.folder / "operator").glob("recovery-*.key")
-    shutil.copy(first_key, f"{site.name}/recovery-0.key")
+    kept_key = f"{site.name}/recovery-0.key"
+    if first_key := next((site.folder / "operator").glob("recovery-*.key"), None):
+        shutil.copy(first_key, kept_key)
+    else:
+        # The released program deploys without one.
+        _must(site.run(f"recovery new-key --out {kept_key}"))
+        _must(site.run(f"recovery confirm --recovery-key {kept_key}"))
     Path(f"{site.name}.json").write_text(_must(site.run("site show")).out)
     assert site.s3("steward0").call("create_bucket", 60, Bucket=PROBES).ok
     _add_role(site)

@@ -21,6 +21,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     mirrors,
     mounting,
     objects,
+    protection,
     replication,
     returns,
     slips,
@@ -86,6 +87,7 @@ KINDS = {
         parts=("certificates", "retentions", "dates", "addresses"),
     ),
     "layouts": Kind(0, ("servers", "restarts"), every=17, parts=("racks", "space")),
+    "protection": Kind(0, ("access", "labels", "keys", "import", "directories"), every=14),
     "takedowns": Kind(0, ("erasure", "replicas", "servers"), every=23),
 }
 # These are taken at the end of a life, in this order, for as long as one can be.

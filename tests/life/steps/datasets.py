@@ -202,7 +202,9 @@ def imports(life: Life) -> Iterator[tuple[Bucket, Bucket]]:
 
 @step("import", 2, imports)
 def import_bucket(life: Life, source: Bucket, target: Bucket) -> None:
-    answer = life.run(target, f"dataset import {source.url} {target.url}")
+    # The model would not know the ids of the locked copies.
+    unlocked = life.sites[target.site].option("dataset import", "--leave-behind locks")
+    answer = life.run(target, f"dataset import {source.url} {target.url}{unlocked}")
     upload(life, target, source.view(), answer)
 
 
@@ -222,8 +224,9 @@ def upload(
     ]
     for key, entry in files.items():
         equal = before[key] if entry and key in before and before[key].body == entry.body else None
+        kept = kept_key(life, bucket, key, entry, answer)
         entries[key] = entry and replace(
-            entry, write=life.new_write(), originals=frozenset(), key="", perhaps=equal
+            entry, write=life.new_write(), originals=frozenset(), key=kept, perhaps=equal
         )
         if equal:
             bucket.allow(Name(key), before[key])
@@ -237,6 +240,16 @@ def upload(
             check_absent(life, bucket, key, entry)
             del entries[key]
     store(bucket, entries, answer)
+
+
+def kept_key(life: Life, bucket: Bucket, key: str, entry: Entry | None, answer: Answer) -> str:
+    """An imported object has the further key of the one that it replaces, or of its source."""
+    if (before := bucket.view().get(key)) and before.key:
+        return before.key
+    if not entry or entry.key != "named":
+        return ""
+    head = BucketReader(life, bucket).call("head_object", Key=key)
+    return "named" if answer.ok or "SSEKMSKeyId" in head.fields else ""
 
 
 def check_return(life: Life, bucket: Bucket, key: str, entry: Entry, answer: Answer) -> None:
