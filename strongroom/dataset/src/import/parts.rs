@@ -192,6 +192,8 @@ impl<'a> PartUpload<'a> {
             ))
             .send()
             .map(drop)
+            .map_err(super::target::of_object)
+            .inspect_err(|error| self.abort_after(error))
     }
 
     /// Removes the parts of a file that is wrong. After any other error they stay for the next run.
