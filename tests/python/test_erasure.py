@@ -372,6 +372,6 @@ def test_a_request_names_the_object_and_stays_outstanding_until_it_is_answered(e
     assert b.json("strongroom site ls")["erasures"] == []
 
     # The record is stored at the sender again, and does not get back into the mirror.
-    put(a, "people/record", RECORD)
+    a.run("strongroom dataset import delivery s3://people --bring-back-erased")
     assert "record: destruction" in replicate(a, b, "people")
     assert refusal(read, hall=b, path="people/record") == "ObjectErased"

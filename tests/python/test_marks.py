@@ -157,7 +157,7 @@ def test_an_import_goes_on_and_brings_a_record_back_only_on_the_record(halls: Ha
     report = a.run("strongroom audit report --dataset plain").splitlines()
     (asked,) = (it for it in report if "asks to bring back an erased record" in it)
     assert "steward" in asked
-    assert any("matches a record that destruction" in it for it in report)
+    assert any("PutObject" in it and "RecordErased" in it for it in report)
 
 
 def test_a_deleted_bucket_takes_its_marks_along(halls: Halls) -> None:

@@ -1,7 +1,7 @@
 //! Checks that every error and every state has a golden file.
 
 use super::{golden, stored};
-use messages::metadata::MetadataError;
+use messages::metadata::{MarkMatch, MetadataError};
 use messages::shard_store::{DiskReport, PutError, ReadError};
 use serde::de::value::Error;
 use serde::de::{DeserializeOwned, Deserializer, Error as _, Visitor};
@@ -69,8 +69,16 @@ fn errors_of_accounts_and_members() {
 #[test]
 fn every_variant_has_a_golden_file() {
     golden("bucket-changed", &MetadataError::BucketChanged);
+    let found = MarkMatch {
+        destruction: 7,
+        approved: 1,
+        is_certain: true,
+    };
+    let erased = [MetadataError::RecordErased(found)];
+    golden("metadata-errors-of-marks", &erased);
     let lists = [
         "metadata-errors",
+        "metadata-errors-of-marks",
         "metadata-errors-of-uploads",
         "metadata-errors-of-accounts-and-members",
         "metadata-errors-of-versions",

@@ -231,7 +231,7 @@ fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
     }
 }
 
-/// The writer may have no right to read or list, so this does not name the destruction. The audit does.
+/// The writer may have no right to read or list, so this does not name the destruction.
 fn record_erased(is_certain: bool) -> S3Error {
     let message = match is_certain {
         true => {

@@ -1,0 +1,1 @@
+‘¬RecordErasedƒ«destruction¨approvedªis_certainÃ
