@@ -36,6 +36,7 @@ mod public;
 mod request;
 mod resource;
 mod review;
+mod shares;
 mod statement;
 mod text;
 mod value;
@@ -44,12 +45,13 @@ pub use catalogue::claim_names;
 pub use error::PolicyError;
 pub use request::{ANONYMOUS, Context, Decision, NoKeys, Principal, Request};
 pub use review::{Finding, FindingKind};
+pub use shares::{shared_versions, without_shares};
 
 use crate::request::Effect;
 use document::Node;
 use lookup::{Keys, Lookup};
 use pattern_lists::Compared;
-use resource::ResourceNames;
+use resource::{ResourceNames, VersionName};
 use sha2::{Digest, Sha256};
 use statement::{Asked, Shared, Statement};
 
@@ -174,6 +176,10 @@ impl Policy {
             true => (request.resource, other_name),
             false => (other_name, request.resource),
         };
+        let version = VersionName {
+            arn: version,
+            is_shared: true,
+        };
         self.decide_for(
             &Request {
                 resource,
@@ -182,6 +188,16 @@ impl Policy {
             Some(version),
             false,
         )
+    }
+
+    /// As [`Self::decide_as`], for a version that is newer than the policy. The policy's [shares](shared_versions) of that
+    /// name were meant for another version, and allow nothing. The request has the resource's name in the bucket.
+    pub fn decide_as_later(&self, request: &Request<'_>, in_version: &str) -> Decision {
+        let version = VersionName {
+            arn: in_version,
+            is_shared: false,
+        };
+        self.decide_for(request, Some(version), false)
     }
 
     /// As [`Self::decide`], but an account in `Principal` allows nothing to its users and roles. In the trust policy of
@@ -210,7 +226,12 @@ impl Policy {
         })
     }
 
-    fn decide_for(&self, request: &Request<'_>, version: Option<&str>, by_name: bool) -> Decision {
+    fn decide_for(
+        &self,
+        request: &Request<'_>,
+        version: Option<VersionName<'_>>,
+        by_name: bool,
+    ) -> Decision {
         let Shared {
             keys,
             actions,

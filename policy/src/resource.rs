@@ -16,9 +16,17 @@ use crate::value::OF_IAM;
 
 const OF_S3: &str = "arn:aws:s3:::";
 /// Between the name of a bucket and the number of its version.
-const VERSION: &str = "--v";
+pub(crate) const VERSION: &str = "--v";
 /// The digits of the highest number of a version.
 const MAX_DIGITS: usize = 10;
+
+/// The name of a resource in a data set version.
+#[derive(Clone, Copy)]
+pub(crate) struct VersionName<'r> {
+    pub(crate) arn: &'r str,
+    /// Whether the policy's [shares](crate::shares) of this name mean this version.
+    pub(crate) is_shared: bool,
+}
 
 /// The resource of a request.
 pub(crate) struct ResourceNames<'r> {
@@ -26,13 +34,15 @@ pub(crate) struct ResourceNames<'r> {
     own: Compared<'r>,
     without_account: Option<Compared<'r>>,
     in_version: Option<Compared<'r>>,
+    /// The name of the version, if its shares mean an earlier one.
+    unshared: Option<&'r str>,
 }
 
 impl<'r> ResourceNames<'r> {
     pub(crate) fn new(
         own: &'r str,
         without_account: Option<&'r str>,
-        in_version: Option<&'r str>,
+        in_version: Option<VersionName<'r>>,
         lists: &'r PatternLists,
     ) -> Self {
         let compared = |name| Compared::new(name, lists);
@@ -40,7 +50,8 @@ impl<'r> ResourceNames<'r> {
             lists,
             own: compared(own),
             without_account: without_account.map(compared),
-            in_version: in_version.map(compared),
+            in_version: in_version.map(|it| compared(it.arn)),
+            unshared: (in_version.filter(|it| !it.is_shared)).map(|it| bucket_in(it.arn)),
         }
     }
 
@@ -49,8 +60,12 @@ impl<'r> ResourceNames<'r> {
         let negated = self.lists.get(list).negated;
         let listing_opens = (effect == Effect::Allow) != negated;
         let is_listed = |name: &Compared<'_>| name.is_listed(list, lookup);
+        let unshared = self.unshared.filter(|_| effect == Effect::Allow);
+        let opens = |pattern: &Pattern| {
+            names_version(pattern) && unshared.is_none_or(|it| it != bucket_in(&pattern.outline()))
+        };
         let is_version_listed = |name: &Compared<'_>| {
-            is_listed(name) && (!listing_opens || name.is_listed_by(list, lookup, names_version))
+            is_listed(name) && (!listing_opens || name.is_listed_by(list, lookup, opens))
         };
         let listed = is_listed(&self.own)
             || self.without_account.as_ref().is_some_and(is_listed)
@@ -106,7 +121,7 @@ fn version_digits(pattern: &Pattern) -> Option<String> {
 }
 
 /// The bucket in the outline of a pattern. Empty: it has none.
-fn bucket_in(outline: &str) -> &str {
+pub(crate) fn bucket_in(outline: &str) -> &str {
     let start = outline.split('/').next().unwrap_or_default();
     start.splitn(6, ':').nth(5).unwrap_or_default()
 }

@@ -17,6 +17,9 @@ pub struct DatasetSource {
     /// As in [`Dataset`]: that of the version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<DatasetIdentity>,
+    /// The revision at which the version was made. 0: not known.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub revision: u64,
 }
 
 /// A data set version.
@@ -156,6 +159,7 @@ impl Dataset {
                 bucket: source.id,
                 name: source.name,
                 identity: self.identity,
+                revision: 0,
             }),
             ..source
         }

@@ -2,6 +2,12 @@
 //!
 //! The text is stored as it was sent, in UTF-8 without a byte order mark, so that a client that compares it finds no
 //! difference.
+//!
+//! A share of one data set version ends with that version. Three rules bind it, whichever release has stored it:
+//!
+//! - A new policy can share only versions that exist.
+//! - The gate lets no share open a version that is newer than the policy.
+//! - Clients read the policy without the shares that have ended, so a change of something else does not renew them.
 
 use crate::auth::action::GET_BUCKET_POLICY_STATUS;
 use crate::s3::call::Call;
@@ -11,9 +17,10 @@ use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{Response, XML, no_content, typed};
 use client::BucketError;
 use messages::metadata::{BucketSetting, MetadataError, SetBucketSetting};
-use policy::{Policy, PolicyKind};
+use policy::{Policy, PolicyKind, shared_versions, without_shares};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use types::acl::Acl;
 use types::text::decode_text;
 
@@ -38,7 +45,7 @@ pub(super) fn text(document: &Document) -> S3Result<String> {
 /// # Errors
 /// `MalformedPolicy`, with the place of the mistake. `AccessDenied`: it allows something to everybody, and that is not
 /// possible in this bucket.
-pub(super) async fn check(permit: &Permit<Whole>, text: &str) -> S3Result<()> {
+pub(super) async fn check(call: &Call, permit: &Permit<Whole>, text: &str) -> S3Result<()> {
     let policy = Policy::parse_new(
         text,
         PolicyKind::Bucket {
@@ -59,6 +66,15 @@ pub(super) async fn check(permit: &Permit<Whole>, text: &str) -> S3Result<()> {
             "This policy names an action that gateways know from feature level {NEW_ACTIONS_LEVEL} on. Ask the operator to finish the upgrade."
         ));
     }
+    let bucket = call.bucket().await?;
+    for number in shared_versions(text, permit.bucket().name.as_str()) {
+        if call.gate.version(&bucket, number).await?.is_none() {
+            return Err(s3_error!(
+                MalformedPolicy,
+                "The policy shares v{number}, and the data set has no such version. Make the version first, or leave it out."
+            ));
+        }
+    }
     if !policy.is_public() {
         return Ok(());
     }
@@ -76,6 +92,23 @@ pub(super) async fn check(permit: &Permit<Whole>, text: &str) -> S3Result<()> {
         ));
     }
     Ok(())
+}
+
+/// The bucket's policy, without the shares of versions that are removed.
+pub(super) async fn in_force(call: &Call, permit: &Permit<Whole>) -> S3Result<Option<String>> {
+    let stored = permit.stored_setting(BucketSetting::Policy).await;
+    let Some(text) = stored.map_err(ToS3::to_s3)? else {
+        return Ok(None);
+    };
+    let (bucket, name) = (call.bucket().await?, permit.bucket().name.as_str());
+    let mut removed = BTreeSet::new();
+    for number in shared_versions(&text, name) {
+        let version = call.gate.version(&bucket, number).await?;
+        if version.is_none_or(|it| it.is_newer_than_policy_of(permit.bucket())) {
+            removed.insert(number);
+        }
+    }
+    Ok(without_shares(&text, name, &removed))
 }
 
 /// Of its text, because a revision would tell how much happens at other labels.
@@ -104,10 +137,7 @@ pub(super) async fn replace(
             "The bucket's policy has changed since it was read."
         )
     };
-    let old = permit
-        .stored_setting(BucketSetting::Policy)
-        .await
-        .map_err(ToS3::to_s3)?;
+    let old = in_force(call, permit).await?;
     let tag = old.as_deref().map(etag);
     let names = |it: &str| {
         tag.as_ref()

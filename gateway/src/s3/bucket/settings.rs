@@ -104,6 +104,7 @@ impl Setting {
     pub(crate) async fn get(&self, call: &Call) -> S3Result<Response> {
         let permit = call.permit(Access::new(self.actions[0], Whole)).await?;
         let stored = match self.kind() {
+            Some(BucketSetting::Policy) => policy::in_force(call, &permit).await?,
             Some(kind) => permit.stored_setting(kind).await.map_err(ToS3::to_s3)?,
             None => None,
         };
@@ -146,7 +147,7 @@ impl Setting {
                 let class = lifecycle::target_class(&checked)?;
                 permit.require_disks(class.unwrap_or_default()).await?;
             }
-            BucketSetting::Policy => policy::check(&permit, &checked).await?,
+            BucketSetting::Policy => policy::check(call, &permit, &checked).await?,
             BucketSetting::Ownership => check_ownership(&permit, &checked).await?,
             _ => {}
         }

@@ -83,6 +83,13 @@ impl SeenBucket {
         self.bucket.setting(kind).is_some()
     }
 
+    /// Whether it is a data set version that was made after this bucket's policy was stored.
+    pub(crate) fn is_newer_than_policy_of(&self, bucket: &Bucket) -> bool {
+        let made = self.bucket.dataset.as_ref().map(|it| it.revision);
+        let both = made.zip(bucket.setting(BucketSetting::Policy));
+        both.is_some_and(|(made, stored)| made > stored)
+    }
+
     /// A bucket that the caller has just created. Only its first settings are written with it.
     pub(super) fn new(bucket: Bucket) -> Self {
         Self {
@@ -323,9 +330,17 @@ impl Asker {
             (Need::NoDenial, Decision::Neither) => Decision::Allow,
             _ => decision,
         };
-        let bucket_policy = settings
-            .and_then(|it| it.policy.as_deref())
-            .map_or(Decision::Neither, ask);
+        let bucket_policy = settings.and_then(|it| it.policy.as_deref()).map_or(
+            Decision::Neither,
+            |policy| match (&version, place) {
+                (Some(version), Place::Bucket(seen))
+                    if seen.is_newer_than_policy_of(&seen.bucket) =>
+                {
+                    policy.decide_as_later(&request, version)
+                }
+                _ => ask(policy),
+            },
+        );
         AccessCase {
             user_policies: unless_denied(Decision::combine(
                 requester.policies().iter().map(|policy| ask(policy)),

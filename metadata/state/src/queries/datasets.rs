@@ -94,7 +94,22 @@ pub fn shown_bucket(rows: &impl Rows, id: BucketId) -> Result<Option<Bucket>, St
         return Ok(Some(row.bucket));
     }
     let found = find_dataset(rows, id)?;
-    Ok(found.map(|found| found.dataset.shown(id).as_bucket(found.source.bucket)))
+    Ok(found.map(|FoundDataset { dataset, source }| {
+        let mut bucket = dataset.shown(id).as_bucket(source.bucket);
+        if let Some(of) = &mut bucket.dataset {
+            of.revision = dataset.revision;
+        }
+        bucket
+    }))
+}
+
+/// Whether a data set version is the newest to keep any object that its bucket has lost.
+///
+/// # Errors
+/// When the store is broken.
+pub fn keeps_any(rows: &impl Rows, id: BucketId) -> Result<bool, StoreError> {
+    let first = KEPT_BY.scan(rows, &id.bytes()).next();
+    Ok(first.transpose()?.is_some())
 }
 
 /// The newest data set version that was made at one of these revisions and has this key.
