@@ -6,25 +6,30 @@
 use super::Reclaimer;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
 use metadata_core::DELETIONS_HELD;
 use metadata_raft::time::millis;
 use metadata_state::apply::{BLOBS_PER_COMMAND, MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::datasets::find_dataset;
+use metadata_state::queries::datasets::{find_dataset, keeps_any};
 use metadata_state::queries::removals::removals_are_held;
+use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    CLOCK, CONDEMNED_BLOBS, DEAD_BLOBS, DELETED_BUCKETS, DROPPED_DATASETS, FENCED_UPLOADS, KEPT_BY,
+    CLOCK, CONDEMNED_BLOBS, DEAD_BLOBS, DELETED_BUCKETS, DROPPED_DATASETS, FENCED_UPLOADS,
     PAST_VERSIONS, SWEEPS, SweepKind, TableKey, UPLOAD_AGES, USAGE_COUNT, UsageCountRow,
 };
 use std::sync::Arc;
 use types::cluster_settings::Setting;
+use types::id::BucketId;
 
 /// Most commands before the round looks again.
 const MAX_COMMANDS: usize = 8;
+/// Most removed data set versions that one look reads. Their rows stay for the reclaim delay, so there may be many.
+const MAX_DROPPED_READ: usize = 1000;
 /// While many blobs are due, so many commands condemn them together. A commit waits for all of them.
 const CONDEMNATIONS: usize = 3;
 
@@ -55,7 +60,10 @@ impl Reclaimer {
 }
 
 #[derive(Default)]
-pub(super) struct Sweep;
+pub(super) struct Sweep {
+    /// The removed data set version at which the next look begins. `None`: the first.
+    next_dropped: Option<BucketId>,
+}
 
 impl Job<Reclaimer> for Sweep {
     async fn step(&mut self, reclaimer: &Arc<Reclaimer>, turn: &Turn) -> Result<Outcome, Failure> {
@@ -63,6 +71,7 @@ impl Job<Reclaimer> for Sweep {
         loop {
             let settings = Arc::clone(&reclaimer.core.settings);
             let copy = Arc::clone(reclaimer.recovery.copy_progress());
+            let mut next = self.next_dropped;
             let due = reclaimer.core.read(move |store| {
                 let delays = RetentionDelays {
                     abandoned_ms: settings.millis(Setting::ABANDONED_AFTER),
@@ -70,9 +79,11 @@ impl Job<Reclaimer> for Sweep {
                     wraps_ms,
                     copied_ms: copy.deletions_copied_ms(store, &settings)?,
                 };
-                Ok((due_commands(store, delays)?, obstacle(store, delays)?))
+                let due = due_commands(store, delays, &mut next)?;
+                Ok((due, obstacle(store, delays)?, next))
             });
-            let (due, obstacle) = due.await?;
+            let (due, obstacle, next) = due.await?;
+            self.next_dropped = next;
             if due.is_empty() {
                 return Ok(obstacle.map_or(Outcome::Idle, Outcome::waiting));
             }
@@ -118,6 +129,7 @@ fn obstacle(store: &Store, delays: RetentionDelays) -> Result<Option<&'static st
 fn due_commands(
     store: &Store,
     delays: RetentionDelays,
+    next_dropped: &mut Option<BucketId>,
 ) -> Result<Vec<NamespaceCommand>, StoreError> {
     let clock = CLOCK.get(store, &())?.unwrap_or_default();
     let now_ms = clock.now_ms;
@@ -150,21 +162,7 @@ fn due_commands(
         due.push(NamespaceCommand::ClearBucket { bucket });
     }
     let dropped_before_ms = died_by_ms.map_or(0, |died_by_ms| died_by_ms.saturating_add(1));
-    for row in DROPPED_DATASETS.entries(store, &[]).take(MAX_COMMANDS) {
-        let (dataset, dropped_ms) = row?;
-        // Nobody reads a data set version of a deleted bucket, so its row need not wait.
-        let dropped_before_ms = match find_dataset(store, dataset)? {
-            Some(_) => dropped_before_ms,
-            None => u64::MAX,
-        };
-        let keeps_any = KEPT_BY.scan(store, &dataset.bytes()).next().transpose()?;
-        if keeps_any.is_some() || dropped_ms < dropped_before_ms {
-            due.push(NamespaceCommand::ClearDataset {
-                dataset,
-                dropped_before_ms,
-            });
-        }
-    }
+    *next_dropped = push_dataset_commands(store, *next_dropped, dropped_before_ms, &mut due)?;
     push_sweep_commands(store, SweepKind::Abandoned, now_ms, &mut due)?;
     if let Some(died_by_ms) = died_by_ms {
         push_sweep_commands(store, SweepKind::Superseded, died_by_ms, &mut due)?;
@@ -172,6 +170,46 @@ fn due_commands(
     due.truncate(MAX_COMMANDS);
     repeat_condemnation(store, &mut due)?;
     Ok(due)
+}
+
+/// Clears removed data set versions, in a circle that begins at `first`. Returns where the next look begins: at the first
+/// version that is due, or behind those that were read.
+///
+/// What a version kept goes at once. Its own row waits until it was removed before `dropped_before_ms`.
+fn push_dataset_commands(
+    store: &Store,
+    first: Option<BucketId>,
+    dropped_before_ms: u64,
+    due: &mut Vec<NamespaceCommand>,
+) -> Result<Option<BucketId>, StoreError> {
+    let destruction = open_destruction(store)?.filter(|(_, row)| row.is_deleted());
+    let destroyed = destruction.map_or(Vec::new(), |(_, row)| row.targets);
+    let from = first.map_or(Vec::new(), |id| id.bytes());
+    let later = DROPPED_DATASETS.entries_between(store, &from, &[0xff; 9]);
+    let earlier = first.map(|_| DROPPED_DATASETS.entries_between(store, &[], &from));
+    let mut next = None;
+    for (read, row) in later.chain(earlier.into_iter().flatten()).enumerate() {
+        let (dataset, dropped_ms) = row?;
+        if read == MAX_DROPPED_READ || due.len() >= MAX_COMMANDS {
+            return Ok(next.or(Some(dataset)));
+        }
+        // Nobody may read a version that is destroyed, or whose bucket is deleted, so its row need not wait.
+        let is_it = |it: &_| matches!(it, DestructionTarget::Dataset { id, .. } if *id == dataset);
+        let is_unread = destroyed.iter().any(is_it) || find_dataset(store, dataset)?.is_none();
+        let dropped_before_ms = if is_unread {
+            u64::MAX
+        } else {
+            dropped_before_ms
+        };
+        if dropped_ms < dropped_before_ms || keeps_any(store, dataset)? {
+            next = next.or(Some(dataset));
+            due.push(NamespaceCommand::ClearDataset {
+                dataset,
+                dropped_before_ms,
+            });
+        }
+    }
+    Ok(next)
 }
 
 /// A command condemns fewer than a hundred blobs. Sent one at a time, they leave the state machine idle for half of the
