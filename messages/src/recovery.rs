@@ -185,6 +185,16 @@ pub struct RecoveryStatus {
     /// The destruction that waits for a new recovery key.
     #[serde(default, skip_serializing_if = "is_default")]
     pub waiting_destruction: Option<u64>,
+    /// The first copies that wait for an operator since the label of their source was raised.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub open_copies: Vec<OpenCopies>,
+}
+
+/// A bucket has copies of another one, and a label that does not cover that one's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenCopies {
+    pub source: BucketId,
+    pub holder: BucketId,
 }
 
 /// How far the giving up of lost objects has come.

@@ -28,6 +28,7 @@ fn messages_about_recovery_stay_the_same() {
         lacks_key: false,
         waiting_destruction: None,
         versions_left: None,
+        open_copies: Vec::new(),
         disk_copy: None,
         keys: KeptKeys {
             recovery_key,

@@ -226,6 +226,22 @@ impl Audit {
         Ok(head.await?.map(|head| (0, head.length.get())))
     }
 
+    /// Records that a bucket is about to follow a raise of the label of its copies' source.
+    ///
+    /// # Errors
+    /// When the trail cannot be written.
+    pub async fn record_copy_label(
+        &self,
+        bucket: BucketId,
+        from: &Label,
+        to: &Label,
+    ) -> Result<(), MetadataError> {
+        let change = self.new_label(from, to).await?;
+        let text = with_reason(change, "it has copies of a bucket whose label was raised");
+        self.record_own_command("relabel", vec![whole(bucket, text)])
+            .await
+    }
+
     async fn new_label(&self, from: &Label, to: &Label) -> Result<String, MetadataError> {
         let (from, to) = (
             self.core.label_text(from).await?,

@@ -419,18 +419,27 @@ impl Audit {
         number: u64,
         targets: Vec<(DestructionTarget, &'static str)>,
     ) -> Result<(), MetadataError> {
+        let subjects = Vec::from_iter(targets.into_iter().flat_map(|(it, words)| {
+            of_targets(vec![it], &format!("destruction {number} {words}"))
+        }));
+        self.record_own_command("delete_targets", subjects).await
+    }
+
+    /// Records what this server does without a call.
+    pub(crate) async fn record_own_command(
+        &self,
+        call: &str,
+        subjects: Vec<CallSubject>,
+    ) -> Result<(), MetadataError> {
         let Some(recorder) = self.active_audit().await else {
             return Ok(());
         };
         let common = AuditRecord {
             kind: AuditKind::Command,
-            call: "delete_targets".to_owned(),
+            call: call.to_owned(),
             caller: recorder.own_name(),
             ..AuditRecord::default()
         };
-        let subjects = Vec::from_iter(targets.into_iter().flat_map(|(it, words)| {
-            of_targets(vec![it], &format!("destruction {number} {words}"))
-        }));
         let records = recorder.records_of(self, &common, subjects).await?;
         recorder.append(&records).await
     }

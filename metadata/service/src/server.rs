@@ -46,7 +46,7 @@ impl MetadataServer {
     fn on(core: Arc<Core>) -> Arc<Self> {
         let audit = Audit::new(&core);
         let accounts = Accounts::start(&core);
-        let keys = Keys::start(&core);
+        let keys = Keys::start(&core, &audit);
         let objects = Objects::new(&core, &keys);
         let recovery = Recovery::new(&core);
         let fleet = Fleet::start(&core);

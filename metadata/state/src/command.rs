@@ -44,7 +44,7 @@ pub use namespace::{
 };
 pub use policies::{PolicyCommand, RoleCommand, SealedPolicy};
 pub use recoding::RecodeCommand;
-pub use relabel::RelabelBucket;
+pub use relabel::{CopyLabelCommand, RelabelBucket};
 pub use transfers::{
     EraseStep, IncomingTransfer, NewExport, ReplaceVersion, SealedMirrorChange, TransferCommand,
 };
@@ -89,6 +89,8 @@ pub enum Command {
     Transfer(Box<TransferCommand>),
     /// Removes those of these groups that hold nothing, from both halves at once. Needs level 10.
     RemoveGroups(Vec<types::GroupId>),
+    /// The buckets with copies follow a raise of a label. Needs level 11.
+    CopyLabel(CopyLabelCommand),
 }
 
 impl Command {

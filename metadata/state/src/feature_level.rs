@@ -234,6 +234,12 @@ pub const EVEN_SHARDS: u32 = types::profile::Cut::FEATURE_LEVEL;
 pub const LONG_CATALOGUES: u32 = 10;
 /// While many repairs are counted, the status has the last count.
 pub const SLOW_RECOUNTS: u32 = 10;
+/// Copies follow a raise of their source's label.
+pub const COPY_LABELS: u32 = 11;
+/// The record of a copy that may have left for another site outlives the copy.
+pub const SENT_COPIES: u32 = 11;
+/// A destruction notes when it had deleted an object, so that its receipt can tell later writes from remains.
+pub const DELETION_REVISIONS: u32 = 11;
 /// Audit trails are kept on the data disks.
 pub const TRAILS_ON_DISKS: u32 = 11;
 /// Buckets keep marks of erased records.

@@ -225,7 +225,7 @@ enum Action {
         #[command(flatten)]
         options: SourceOptions,
     },
-    /// Give a bucket a higher label. Another of your access keys must cover it; this one no longer sees the bucket
+    /// Give a bucket a higher label, and your buckets that have copies of it. Another of your access keys must cover it; this one no longer sees them
     Label {
         /// The bucket, such as s3://corpus
         source: Location,
@@ -364,9 +364,19 @@ pub fn run(options: Options) -> Result<()> {
 fn relabel(client: &S3Client, bucket: &str, label: &str, as_json: bool) -> Result<()> {
     // Afterwards this access key no longer sees the bucket.
     let (label, sites) = (composed(label), mirror::receivers(client, bucket));
+    let seen = replication::own_buckets(client).unwrap_or_default();
     client
         .request(&Method::PUT, bucket, &[("label", label.as_str())])
         .with_context(|| format!("changing the label of {bucket}"))?;
+    // The answer names no bucket, so this tells only what the access key could see.
+    if let Ok(left) = replication::own_buckets(client) {
+        let is_hidden = |it: &&String| *it != bucket && !left.contains(it);
+        for other in seen.iter().filter(is_hidden) {
+            eprintln!(
+                "this access key no longer sees {other} either: your buckets with copies get the label, too"
+            );
+        }
+    }
     bucket_commands::relabel::warn_of_copies(sites.into_iter());
     write_done(
         as_json,

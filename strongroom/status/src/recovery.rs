@@ -2,7 +2,7 @@
 
 use host::date::{date, exact_date};
 use messages::disk_copy::{CURRENT_WITHIN_MS, DiskCopyStatus};
-use messages::recovery::{KeptKeys, KeyFilesState, RecoveryStatus};
+use messages::recovery::{KeptKeys, KeyFilesState, OpenCopies, RecoveryStatus};
 use serde::Serialize;
 use std::fmt;
 
@@ -62,6 +62,14 @@ pub fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
             .as_ref()
             .and_then(|copy| disk_copy_warning(copy, keys)),
     );
+    for OpenCopies { source, holder } in &status.open_copies {
+        let (source, holder) = (source.number(), holder.number());
+        warnings.push(warning(
+            &format!("The bucket with id {holder} has copies of the bucket with id {source}, below its raised label"),
+            &format!("`strongroom bucket ls` lists ids and labels. To close the copies, give {source} its own label again:"),
+            Some("strongroom bucket relabel NAME LABEL"),
+        ));
+    }
     if let Some(why) = &backups.unlisted {
         warnings.push(warning("The leader cannot list its backups", why, None));
     }

@@ -25,7 +25,7 @@ pub(super) const READS: &[Way] = &[
     way("GetObject",               "LAPTGN..", "GET /{b}/shut/a?versionId={id-a}").shows(CONTENT),
     way("GetObject",               "LAPTGN..", "GET /{b}/shut/a").presigned().shows(CONTENT),
     way("GetObject",               "LAPTGN..", "GET /{b}--v1/shut/a").shows(CONTENT),
-    way("GetObject",               ".....N..", "GET /{b}-fork/shut/a").shows(CONTENT),
+    way("GetObject",               "L....N..", "GET /{b}-fork/shut/a").shows(CONTENT),
     batch(                         "LAPTGN..", r#"{"key":"shut/a"}"#).of(&["{b}/shut/a"]),
     batch(                         "LAPTGN..", r#"{"key":"shut/a","version":"{id-a}"}"#).of(&["{b}/shut/a"]),
     batch(                         "LAPTGN..", r#"{"key":"shut/a","member":"sample"}"#).of(&["{b}/shut/a"]),

@@ -12,9 +12,6 @@ use metadata_state::reply::Reply;
 use types::Label;
 use types::id::BucketId;
 
-/// Stands for a bucket's owner. Operators have numbers from 1 on.
-const OWNER: u64 = 0;
-
 impl Keys {
     /// Gives a bucket a label that covers its present one, for its owner.
     pub(crate) async fn raise_label(
@@ -34,7 +31,7 @@ impl Keys {
             to,
             reason,
         };
-        self.relabel(OWNER, change).await.map(drop)
+        self.relabel(RelabelBucket::OWNER, change).await.map(drop)
     }
 
     /// Gives a bucket another label for an operator, or asks for that as one of two.
@@ -54,6 +51,7 @@ impl Keys {
         match self.core.propose(Command::Relabel(relabel)).await? {
             Reply::Done => {
                 tracing::warn!(operator = by, %bucket, "a bucket has another label");
+                self.begin_raising_copies(bucket).await;
                 Ok(Relabelled::Done)
             }
             Reply::Ids { first: request, .. } => {

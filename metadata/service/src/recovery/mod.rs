@@ -12,6 +12,7 @@ use metadata_core::Core;
 use metadata_raft::{ClusterHistory, stored_backups};
 use metadata_state::apply::MAX_RETIRED;
 use metadata_state::feature_level;
+use metadata_state::queries::copy_labels::open_copies;
 use metadata_state::queries::datasets::versions_left;
 use metadata_state::queries::ring_seals::{is_ready_to_erase, kept_keys, open_destruction};
 use metadata_state::store::{Store, StoreError};
@@ -96,6 +97,7 @@ impl Recovery {
                 replacements_left: (retired >= MAX_RETIRED / 2)
                     .then(|| MAX_RETIRED.saturating_sub(retired)),
                 versions_left: versions.lock().recent(store)?,
+                open_copies: open_copies(store)?,
                 disk_copy: disk_copy.transpose()?,
                 keys,
                 backups,

@@ -9,6 +9,8 @@ use crate::queries::erasure::queue::due_erasure;
 use crate::queries::erasure::targets::next_target;
 use crate::reply::Reply;
 use crate::store::txn::Txn;
+use crate::tables::{DELETED_OBJECTS, REVISION};
+use messages::destruction::DestructionTarget;
 
 /// Most further steps of a list in one command. Most steps change three rows.
 const LIST_STEPS: usize = 7;
@@ -46,6 +48,12 @@ fn step(txn: &mut Txn<'_>, number: u64) -> Result<(), ApplyError> {
     if let Some(target) = next_target(txn, &row)?
         && namespace::target_deletion::delete(txn, &target)?
     {
+        if matches!(target, DestructionTarget::Object { .. })
+            && feature_level::of_namespace(txn)? >= feature_level::DELETION_REVISIONS
+        {
+            let revision = REVISION.get(txn, &())?.unwrap_or(0);
+            DELETED_OBJECTS.put(txn, &(number, row.gone), &revision);
+        }
         cluster::destruction::target_is_gone(txn, number)?;
     }
     Ok(())

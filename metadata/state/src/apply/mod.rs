@@ -68,6 +68,7 @@ pub use cluster::group_removal::is_removable_group;
 pub(crate) use cluster::policy_rows::forget_policies;
 pub use downtime::DOWNTIME_PROPOSAL_TTL_MS;
 pub(crate) use namespace::locking::restore_lock;
+pub(crate) use relabel::note_raise;
 pub use rows_ahead::fetch_ahead;
 
 /// Applies one proposal.
@@ -84,6 +85,7 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
         Command::Audit => level_checks::audit(txn),
         Command::Downtime(command) => downtime::apply(txn, command),
         Command::Relabel(command) => relabel::apply(txn, command),
+        Command::CopyLabel(command) => relabel::apply_to_copies(txn, command),
         Command::DeleteTarget(command) => destruction_targets::apply(txn, *command),
         Command::RemoveGroups(groups) => cluster::group_removal::apply(txn, groups),
         Command::Batch(commands) => apply_batch(txn, commands),

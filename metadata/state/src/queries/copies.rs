@@ -6,12 +6,17 @@
 //!
 //! The search follows the records from copy to copy, also through versions that are gone. It goes on only to records
 //! with a higher revision, so it ends whatever sources gateways have named.
+//!
+//! It also finds the copies that may have left for another site. Their records stay when they are gone here.
 
+use crate::feature_level;
 use crate::queries::datasets;
+use crate::queries::sent_copies::SentRevisions;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BUCKETS, COPIES, CopyKey, CopyRow, DATASETS, HashedObject, TableKey, VERSION_IDS, prefix_end,
+    BUCKETS, COPIES, CopyKey, CopyRow, DATASETS, HashedObject, LOWERINGS, TableKey, VERSION_IDS,
+    prefix_end,
 };
 use bytes::Bytes;
 use messages::copies::{CopiedObject, CopyHolder};
@@ -41,6 +46,42 @@ pub struct CopySearch {
     /// Only for a record: the object versions in those buckets.
     #[serde(skip)]
     pub objects: BTreeSet<(CopiedObject, VersionId)>,
+    /// The buckets from which a copy may have left for another site.
+    #[serde(skip)]
+    pub sent_buckets: BTreeSet<BucketId>,
+    /// Only for a record: those copies.
+    #[serde(skip)]
+    pub sent: Vec<SentCopy>,
+    #[serde(skip)]
+    ledger: SentRevisions,
+    #[serde(skip)]
+    wanted: Wanted,
+}
+
+/// A copy that may be at another site. It need not be here any more.
+#[derive(Clone, Copy, Debug)]
+pub struct SentCopy {
+    pub object: HashedObject,
+    pub version: VersionId,
+    /// As in [`CopyRow`].
+    pub is_whole: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Wanted {
+    #[default]
+    All,
+    /// The copies in this cluster.
+    Stored,
+    /// Those of them whose label two operators have not lowered.
+    NotLowered,
+}
+
+/// What a search is about: a target, or a bucket whose name does not matter.
+#[derive(Clone, Copy)]
+enum Origin<'t> {
+    Target(&'t DestructionTarget),
+    Bucket(BucketId),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -71,6 +112,25 @@ impl CopySearch {
         search
     }
 
+    /// A search for the copies that follow a raise of a bucket's label. It leaves out those that were in a bucket when two
+    /// operators lowered its label, and what was copied from them afterwards.
+    pub fn below_label(bucket: BucketId) -> Self {
+        let mut search = Self {
+            wanted: Wanted::NotLowered,
+            ..Self::default()
+        };
+        search.push(bucket.bytes(), 0);
+        search
+    }
+
+    /// As [`Self::step`], for [`Self::below_label`].
+    ///
+    /// # Errors
+    /// When the store is broken.
+    pub fn step_below_label(&mut self, rows: &impl Rows, of: BucketId) -> Result<(), StoreError> {
+        (0..MAX_READ).try_for_each(|_| self.read_record(rows, Origin::Bucket(of)))
+    }
+
     /// Whether everything is read.
     pub fn is_done(&self) -> bool {
         self.pending.is_empty() && self.next_object.is_none()
@@ -93,10 +153,7 @@ impl CopySearch {
         {
             return self.push_objects(rows, *id, &from);
         }
-        for _ in 0..MAX_READ {
-            self.read_record(rows, target)?;
-        }
-        Ok(())
+        (0..MAX_READ).try_for_each(|_| self.read_record(rows, Origin::Target(target)))
     }
 
     /// Adds the records of the next objects that a data set version shows.
@@ -128,16 +185,12 @@ impl CopySearch {
         Ok(())
     }
 
-    fn read_record(
-        &mut self,
-        rows: &impl Rows,
-        target: &DestructionTarget,
-    ) -> Result<(), StoreError> {
+    fn read_record(&mut self, rows: &impl Rows, origin: Origin<'_>) -> Result<(), StoreError> {
         let Some(range) = self.pending.pop().filter(|range| range.from < range.to) else {
             return Ok(());
         };
         let mut records = COPIES.entries_between(rows, &range.from, &range.to);
-        let Some(((_, _, copy), row)) = records.next().transpose()? else {
+        let Some(((source, _, copy), row)) = records.next().transpose()? else {
             return Ok(());
         };
         let after = range.after;
@@ -146,20 +199,41 @@ impl CopySearch {
             self.pending.push(RecordRange { from, ..range });
         }
         // A copy inside the target goes with it, and its own copies are in the first range.
-        if row.born <= after || is_inside(target, &row.to, copy) {
+        let (is_inside, is_record) = match origin {
+            Origin::Target(target) => (is_inside(target, &row.to, copy), target.is_record()),
+            Origin::Bucket(id) => (row.to.bucket == id, false),
+        };
+        if row.born <= after || is_inside {
             return Ok(());
         }
-        if (target.is_record() || !self.found.contains_key(&row.to.bucket))
+        let lowered = |bucket| match self.wanted {
+            Wanted::NotLowered => LOWERINGS.get(rows, &bucket),
+            Wanted::All | Wanted::Stored => Ok(None),
+        };
+        if after > 0 && lowered(source.bucket)?.is_some_and(|at| (after..row.born).contains(&at)) {
+            return Ok(());
+        }
+        let is_lowered = lowered(row.to.bucket)?.is_some_and(|at| at > row.born);
+        if self.wanted == Wanted::All && self.ledger.include(rows, &source, &row)? {
+            self.sent_buckets.insert(row.to.bucket);
+            if is_record {
+                self.sent.push(SentCopy {
+                    object: row.to,
+                    version: copy,
+                    is_whole: row.is_whole,
+                });
+            }
+        }
+        if (is_record || !self.found.contains_key(&row.to.bucket))
+            && !is_lowered
             && is_alive(rows, copy)?
             && let Some(bucket) = BUCKETS.get(rows, &row.to.bucket)?
         {
             self.found.insert(row.to.bucket, bucket.bucket.name);
-            let HashedObject { bucket, digest } = row.to;
-            self.objects.extend(
-                target
-                    .is_record()
-                    .then_some((CopiedObject { bucket, digest }, copy)),
-            );
+            if is_record {
+                let HashedObject { bucket, digest } = row.to;
+                self.objects.insert((CopiedObject { bucket, digest }, copy));
+            }
         }
         if was_copied(rows, &row.to, copy)? && self.followed.insert(copy) {
             self.push((row.to, copy).bytes(), row.born);
@@ -185,12 +259,37 @@ pub(crate) fn has_copy(
     object: HashedObject,
     version: VersionId,
 ) -> Result<bool, StoreError> {
-    let mut search = CopySearch::default();
-    search.push((object, version).bytes(), 0);
+    let is_found = |search: &CopySearch| !search.found.is_empty();
+    finds(rows, target, (object, version), Wanted::Stored, is_found)
+}
+
+/// As [`has_copy`], for a copy that may have left from another bucket.
+pub(crate) fn has_sent_copy(
+    rows: &impl Rows,
+    target: &DestructionTarget,
+    object: HashedObject,
+    version: VersionId,
+) -> Result<bool, StoreError> {
+    let is_found = |search: &CopySearch| search.sent_buckets.iter().any(|it| *it != object.bucket);
+    finds(rows, target, (object, version), Wanted::All, is_found)
+}
+
+fn finds(
+    rows: &impl Rows,
+    target: &DestructionTarget,
+    version: (HashedObject, VersionId),
+    wanted: Wanted,
+    is_found: impl Fn(&CopySearch) -> bool,
+) -> Result<bool, StoreError> {
+    let mut search = CopySearch {
+        wanted,
+        ..CopySearch::default()
+    };
+    search.push(version.bytes(), 0);
     for _ in 0..MAX_READ_FOR_ONE {
-        search.read_record(rows, target)?;
-        if !search.found.is_empty() || search.is_done() {
-            return Ok(!search.found.is_empty());
+        search.read_record(rows, Origin::Target(target))?;
+        if is_found(&search) || search.is_done() {
+            return Ok(is_found(&search));
         }
     }
     Ok(true)
@@ -206,13 +305,14 @@ pub struct DeadRecords {
 
 /// The dead records in the stretch that begins at a row key.
 ///
-/// A record is dead when the id of its copy is forgotten, and nothing was copied from that copy. The id outlives the copy
-/// by the reclaim delay, in which a gateway may still be copying it.
+/// A record is dead when the id of its copy is forgotten, nothing was copied from that copy, and no other site may have it.
+/// The id outlives the copy by the reclaim delay, in which a gateway may still be copying it.
 ///
 /// # Errors
 /// When the store is broken.
 pub fn dead_records(rows: &impl Rows, from: &[u8]) -> Result<DeadRecords, StoreError> {
-    let end = [0xff; 9];
+    let (end, mut ledger) = ([0xff; 9], SentRevisions::default());
+    let keeps_sent = feature_level::of_namespace(rows)? >= feature_level::SENT_COPIES;
     let mut dead = DeadRecords {
         keys: Vec::new(),
         next: None,
@@ -221,12 +321,15 @@ pub fn dead_records(rows: &impl Rows, from: &[u8]) -> Result<DeadRecords, StoreE
         .entries_between(rows, from.min(&end), &end)
         .enumerate()
     {
-        let (key, CopyRow { to, .. }) = record?;
+        let (key, row @ CopyRow { to, .. }) = record?;
         if read == MAX_READ {
             dead.next = Some(key.bytes().into());
             break;
         }
-        if !VERSION_IDS.contains(rows, &key.2)? && !was_copied(rows, &to, key.2)? {
+        let is_needed = VERSION_IDS.contains(rows, &key.2)?
+            || was_copied(rows, &to, key.2)?
+            || keeps_sent && ledger.include(rows, &key.0, &row)?;
+        if !is_needed {
             dead.keys.push(key);
         }
     }

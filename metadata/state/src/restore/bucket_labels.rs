@@ -4,7 +4,8 @@
 
 use super::bucket_report::{BucketChange, ClosedBecause};
 use super::bucket_sealer::BucketSealer;
-use crate::apply::fence_uploads;
+use crate::apply::{fence_uploads, note_raise};
+use crate::queries::copy_labels::covering_label;
 use crate::queries::time::cluster_time_ms;
 use crate::restore::bucket_in_restore::{BucketInRestore, remove_setting};
 use crate::store::StoreError;
@@ -50,6 +51,9 @@ pub(super) fn restore_labels(
             BUCKET_NAMES.delete(txn, &(dataset.name, own.digest()));
         }
         if label != own {
+            // The backup may have copies that were deleted before the raise.
+            let owner = Some(bucket.row.bucket.owner.clone());
+            note_raise(txn, bucket.report.id, (&own, &label), owner)?;
             relabel(txn, &mut bucket.row, label, sealer)?;
             bucket.report.changes.insert(BucketChange::LabelRaised);
         }
@@ -61,20 +65,6 @@ pub(super) fn restore_labels(
         take_names(txn, bucket)?;
     }
     Ok(())
-}
-
-/// The lowest label that dominates both. `None`: they are released to different nations only.
-fn covering_label(one: &Label, other: &Label) -> Option<Label> {
-    let releasability = match one.releasability.is_empty() || other.releasability.is_empty() {
-        true => &one.releasability | &other.releasability,
-        false => &one.releasability & &other.releasability,
-    };
-    let label = Label {
-        level: one.level.max(other.level),
-        compartments: &one.compartments | &other.compartments,
-        releasability,
-    };
-    (label.dominates(one) && label.dominates(other)).then_some(label)
 }
 
 /// As the command does it: a new label comes with a new key and ends all uploads. The leader seals the rows again.

@@ -5,6 +5,7 @@
 use super::{ReadKey, TableKey};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use types::Label;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
@@ -30,6 +31,19 @@ pub struct CopyRow {
     /// The copy has nothing but the source's bytes. Not known below feature level 9.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub is_whole: bool,
+}
+
+/// A raise of a bucket's label, which the buckets with its copies have to follow. It outlives the bucket, as they do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RaiseRow {
+    /// The revision that wrote it.
+    pub revision: u64,
+    pub from: Label,
+    pub to: Label,
+    /// Only the buckets of this user follow. `None`: an operator has raised it, and all do.
+    pub owner: Option<String>,
+    /// The first buckets that have not followed, as of the last search.
+    pub open: Vec<BucketId>,
 }
 
 impl HashedObject {

@@ -67,7 +67,7 @@ pub use cluster::{
     LabelWord, LayoutRow, NamedKeyRow, NodeRow, ReplacementRow, RingRow, TokenRow, TokenUse,
     TrailAnchorRow, TrustRow, UserRow,
 };
-pub use copies::{CopyKey, CopyRow, HashedObject};
+pub use copies::{CopyKey, CopyRow, HashedObject, RaiseRow};
 pub use dataset::{DatasetRow, DescriptionRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
 pub use directories::{DirectoryRow, JobLabelRow, Mapping, MappingDigest, SignOutRow};
 pub use disk_classes::{SharedBlobRow, StagedBlobRow, StagingRow};
@@ -356,6 +356,12 @@ pub const LAST_GUARDS: Table<VersionId, GuardsRow> = Table::new(0x74, "last guar
 pub const FENCED_UPLOADS: Table<BucketId, FencedUploadsRow> = Table::new(0x75, "fenced uploads");
 /// Which versions were copied into which.
 pub const COPIES: Table<CopyKey, CopyRow> = Table::new(0x76, "copies");
+/// Buckets whose label was raised, for as long as some of their copies may have a lower one.
+pub const RAISES: Table<BucketId, RaiseRow> = Table::new(0x9a, "raises");
+/// The revision at which two operators have last lowered a bucket's label.
+pub const LOWERINGS: Table<BucketId, u64> = Table::new(0x9b, "lowerings");
+/// The revision at which a destruction had deleted an object, by its number and the object's place there.
+pub const DELETED_OBJECTS: Table<(u64, u32), u64> = Table::new(0x9c, "deleted objects");
 
 /// Recodings, by their bucket or data set version.
 pub const RECODINGS: Table<BucketId, RecodingRow> = Table::new(0x77, "recodings");

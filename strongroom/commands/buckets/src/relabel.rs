@@ -29,10 +29,12 @@ pub(crate) async fn run(
         to: to.clone(),
         reason,
     };
+    let before = all_buckets(servers).await?;
     let relabelled = servers.relabel(change).await?;
     if matches!(relabelled, Relabelled::Done)
-        && !bucket.label.dominates(&to)
-        && let Err(error) = warn_of_lower_labels(servers, bucket, &to).await
+        && to != Label::default()
+        && (bucket.label == to || !bucket.label.dominates(&to))
+        && let Err(error) = report_related(servers, &before, bucket, &to).await
     {
         eprintln!("other buckets and sites may have the data under the lower label: {error:#}");
     }
@@ -53,22 +55,24 @@ pub(crate) async fn run(
     })
 }
 
-async fn warn_of_lower_labels(
+/// Names the related buckets that have risen, too, and those that are still below the label.
+async fn report_related(
     servers: &RemoteMetadata,
+    before: &[Bucket],
     bucket: &Bucket,
     label: &Label,
 ) -> Result<()> {
     let (all, target) = (all_buckets(servers).await?, whole(bucket));
     let found = Whereabouts::of(servers, &all, &target, BRIEFLY).await?;
     for other in found.all() {
-        if all
-            .iter()
-            .any(|it| other.is_bucket(it.id) && !it.label.dominates(label))
-        {
+        let is_below = |it: &Bucket| other.is_bucket(it.id) && !it.label.dominates(label);
+        let id = other.bucket().number();
+        if all.iter().any(is_below) {
             eprintln!(
-                "WARNING: the {other}#{} is related to this bucket by copies, and keeps its own label. Raise that, too",
-                other.bucket().number()
+                "WARNING: the {other}#{id} is related to this bucket by copies, and its label does not cover the new one. If it should, raise that, too"
             );
+        } else if before.iter().any(is_below) {
+            eprintln!("the {other}#{id} has copies of this bucket, so its label was raised, too");
         }
     }
     warn_of_copies(found.sites(servers, &target).await?.into_iter());

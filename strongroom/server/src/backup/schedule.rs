@@ -192,6 +192,7 @@ mod tests {
                 owner_only_buckets: 0,
                 replacements_left: None,
                 versions_left: None,
+                open_copies: Vec::new(),
                 disk_copy: None,
                 lacks_key: false,
                 waiting_destruction: None,

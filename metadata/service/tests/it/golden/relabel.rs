@@ -4,7 +4,7 @@ use super::Samples;
 use messages::approvals::ApprovalSubject;
 use messages::labels::Relabel;
 use strongroom_metadata::Refusal;
-use strongroom_metadata::command::{Command, RelabelBucket};
+use strongroom_metadata::command::{Command, CopyLabelCommand, RelabelBucket};
 use strongroom_metadata::tables::*;
 use types::BucketId;
 
@@ -20,7 +20,24 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         change,
         kek_version: 2,
     };
-    vec![("relabel bucket", Command::Relabel(relabel))]
+    let (source, revision, holder) = (BucketId::new(5), 72, BucketId::new(6));
+    let raise = CopyLabelCommand::Raise {
+        source,
+        revision,
+        holder,
+        from: types::Label::default(),
+        kek_version: 2,
+    };
+    let end = CopyLabelCommand::End {
+        source,
+        revision,
+        open: vec![holder],
+    };
+    vec![
+        ("relabel bucket", Command::Relabel(relabel)),
+        ("raise the label of copies", Command::CopyLabel(raise)),
+        ("end the search for copies", Command::CopyLabel(end)),
+    ]
 }
 
 pub(super) fn refusals() -> Vec<(&'static str, Refusal)> {
@@ -54,6 +71,16 @@ pub(super) fn rows(g: &mut Samples) {
         next: bucket.bytes().into(),
     };
     g.check_row("fenced uploads", &FENCED_UPLOADS, &bucket, &fenced);
+    let raise = RaiseRow {
+        revision: 72,
+        from: types::Label::default(),
+        to: label.clone(),
+        owner: Some("alice".to_owned()),
+        open: vec![BucketId::new(6)],
+    };
+    g.check_row("raise", &RAISES, &bucket, &raise);
+    g.check_row("lowering", &LOWERINGS, &bucket, &72);
+    g.check_row("deleted object", &DELETED_OBJECTS, &(7, 1), &72);
     let row = ApprovalRow {
         subject: ApprovalSubject::Relabel { bucket, label },
         user_id: None,

@@ -1,13 +1,13 @@
 //! Records which version was copied into which, by reference or by value, so that a destruction can name the copies.
 
-use crate::apply::{ApplyResult, level_checks};
+use crate::apply::{ApplyError, ApplyResult, level_checks};
 use crate::command::CopiedVersion;
 use crate::feature_level;
 use crate::queries::copies::dead_records;
-use crate::reply::Reply;
+use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
-use crate::store::txn::Txn;
-use crate::tables::{COPIES, CopyRow, HashedObject};
+use crate::store::txn::{Rows, Txn};
+use crate::tables::{BUCKETS, BucketRow, COPIES, CopyRow, HashedObject};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
@@ -16,6 +16,24 @@ use types::name::ObjectKey;
 pub(super) enum Share {
     All,
     Part,
+}
+
+/// Refuses a copy whose bytes were read before their erasure, or before their label was raised above that of `to`.
+pub(super) fn check_source(
+    rows: &impl Rows,
+    source: Option<&CopiedVersion>,
+    to: &BucketRow,
+) -> Result<(), ApplyError> {
+    super::erasure::queue::check_source(rows, source)?;
+    if let Some(source) = source
+        && feature_level::of_namespace(rows)? >= feature_level::COPY_LABELS
+        && let Some(from) = BUCKETS.get(rows, &source.bucket)?
+        && !from.earlier_labels.is_empty()
+        && !to.bucket.label.dominates(&from.bucket.label)
+    {
+        return Err(Refusal::SourceChanged.into());
+    }
+    Ok(())
 }
 
 /// Records that a version or an upload has got bytes of `source` at the revision `born`. Changes at most two rows.

@@ -122,7 +122,7 @@ fn check_commit(
     if VERSION_IDS.contains(txn, &commit.version)? {
         return Err(Refusal::VersionExists.into());
     }
-    super::erasure::queue::check_source(txn, commit.copied_from.as_ref())?;
+    super::copy_records::check_source(txn, commit.copied_from.as_ref(), &bucket)?;
     let place = blobs::check_new_blob(txn, &new_blob(commit), MAX_COMMIT_ROWS)?;
     check_expected_version(txn, &(commit.bucket, commit.key.clone()), commit.expected)?;
     Ok((bucket, place))

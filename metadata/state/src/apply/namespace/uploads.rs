@@ -93,7 +93,7 @@ pub(in crate::apply) fn commit_part(
 ) -> ApplyResult {
     let bucket = blobs::writable_bucket(txn, part.bucket, part.kek_version)?;
     let (upload_key, upload) = find(txn, part.bucket, &part.key, part.upload)?;
-    super::erasure::queue::check_source(txn, part.copied_from.as_ref())?;
+    super::copy_records::check_source(txn, part.copied_from.as_ref(), &bucket)?;
     let max_rows = rows_left(txn, part.upload, part.number)?;
     let new = NewBlob {
         id: part.blob,

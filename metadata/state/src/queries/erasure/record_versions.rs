@@ -1,13 +1,13 @@
 //! Lists the contents of a key, from which operators choose what an erasure takes.
 
 use super::heads_of;
-use crate::queries::copies::has_copy;
+use crate::queries::copies::{has_copy, has_sent_copy};
 use crate::queries::datasets::find_shown;
 use crate::queries::transfers::versions_of_bucket;
 use crate::queries::versions::find_named;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
-use crate::tables::{BUCKETS, COPIES, HashedObject, TableKey, prefix_end};
+use crate::tables::{BUCKETS, COPIES, ERASED_VERSIONS, HashedObject, TableKey, prefix_end};
 use messages::destruction::DestructionTarget;
 use messages::metadata::ObjectVersion;
 use messages::records::{MAX_RECORD_VERSIONS, RecordState, RecordVersion};
@@ -61,7 +61,7 @@ pub fn record_versions(
     Ok(all)
 }
 
-/// The versions that the key no longer has, and of which other objects have copies.
+/// The versions that the key no longer has, and of which other objects or other sites have copies.
 fn gone_versions(
     rows: &impl Rows,
     (bucket, key): &(BucketId, ObjectKey),
@@ -79,7 +79,14 @@ fn gone_versions(
     let made_from = successions(rows, object, present)?;
     let mut gone = Vec::new();
     for &version in made_from.keys() {
-        if gone.len() <= MAX_RECORD_VERSIONS && has_copy(rows, &whole_key, object, version)? {
+        if gone.len() > MAX_RECORD_VERSIONS {
+            break;
+        }
+        // The erasure of a version has asked the other sites.
+        if has_copy(rows, &whole_key, object, version)?
+            || !ERASED_VERSIONS.contains(rows, &version)?
+                && has_sent_copy(rows, &whole_key, object, version)?
+        {
             let (mut reached, mut next) = (BTreeSet::new(), vec![version]);
             while let Some(one) = next.pop() {
                 let later = made_from.get(&one).into_iter().flatten();
