@@ -37,6 +37,9 @@ pub struct CopyPage {
     /// For a record: the versions of those objects that are copies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<(CopiedObject, VersionId)>,
+    /// The buckets from which a copy may have left for another site. They need not have it any more.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sent: Vec<BucketId>,
 }
 
 /// A part of the search for equal objects.

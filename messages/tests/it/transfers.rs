@@ -344,6 +344,7 @@ fn messages_about_erased_records() {
     };
     golden("pending-rewrite", &pending);
     let page = CopyPage {
+        sent: Vec::new(),
         buckets: Vec::new(),
         next: None,
         objects: vec![CopiedObject {

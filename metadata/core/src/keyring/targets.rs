@@ -9,7 +9,7 @@ use metadata_state::tables::DestructionRow;
 use seal::access_key::{self, AccountKey, PolicyContext};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use types::codec;
+use types::{BucketId, codec};
 
 /// What is sealed. Rows stay for ever, so fields are only added.
 #[derive(Serialize, Deserialize)]
@@ -21,6 +21,9 @@ pub struct DestroyedTarget {
     pub is_complete: bool,
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub equal: EqualVersions,
+    /// Buckets from which a copy of it may have left for another site.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sent: Vec<BucketId>,
 }
 
 impl From<DestructionTarget> for DestroyedTarget {
@@ -30,6 +33,7 @@ impl From<DestructionTarget> for DestroyedTarget {
             copies: Vec::new(),
             is_complete: false,
             equal: EqualVersions::default(),
+            sent: Vec::new(),
         }
     }
 }

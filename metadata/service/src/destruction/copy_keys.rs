@@ -86,6 +86,11 @@ impl CopyKeys {
         }
     }
 
+    /// The key of a copy, if a walk has found it.
+    pub(super) fn known(&self, object: &HashedObject) -> Option<&ObjectKey> {
+        self.found.get(object)
+    }
+
     fn keys_of(&self, objects: &[HashedObject]) -> Vec<(HashedObject, Option<ObjectKey>)> {
         Vec::from_iter(objects.iter().map(|it| (*it, self.found.get(it).cloned())))
     }

@@ -4,9 +4,10 @@ use super::Destructions;
 use crate::transfers::outgoing_requests::counterparts;
 use messages::copies::CopyHolder;
 use messages::destruction::DestructionTarget;
-use messages::metadata::{FILLER_NAME, MetadataError};
+use messages::metadata::{ErasureObstacle, FILLER_NAME, MetadataError};
 use messages::records::{
-    ELSEWHERE, MAX_RECORD_VERSIONS, RecordState, RecordVersion, TargetFinding, TargetOutcome,
+    ELSEWHERE, MAX_RECORD_VERSIONS, RecordState, RecordVersion, RemainingVersion, TargetFinding,
+    TargetOutcome,
 };
 use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::feature_level;
@@ -14,6 +15,7 @@ use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::queue::{Queued, due_erasure, ready};
 use metadata_state::queries::erasure::record_versions::record_versions;
+use metadata_state::queries::target_rows::{is_stored, stored_versions};
 use metadata_state::reply::TransferRefusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DESTRUCTIONS, ERASURE_OUTCOMES, OutcomeRow, TableKey};
@@ -196,6 +198,16 @@ fn finding(
             else {
                 return Ok(None);
             };
+            if counts.remaining == 0 {
+                for version in stored_versions(store, &target)? {
+                    counts.remaining += 1;
+                    counts.first_remaining.push(RemainingVersion {
+                        bucket: target.bucket(),
+                        version,
+                        obstacle: ErasureObstacle::StillStored,
+                    });
+                }
+            }
             counts.remaining += equal.count;
             counts.first_remaining.extend(&equal.first);
             let outcome = match (counts.remaining, counts.erased, member) {
@@ -206,12 +218,7 @@ fn finding(
             };
             (outcome, counts)
         }
-        DestructionTarget::Bucket { .. } | DestructionTarget::Dataset { .. }
-            if deletion_plan::exists(store, &target)? =>
-        {
-            (TargetOutcome::Outstanding, OutcomeRow::default())
-        }
-        // An object's deletion ends with the command that finds no version of it. Its key may be used again.
+        _ if is_stored(store, at, &target)? => (TargetOutcome::Outstanding, OutcomeRow::default()),
         _ => (TargetOutcome::Erased, OutcomeRow::default()),
     };
     Ok(Some(TargetFinding {

@@ -8,6 +8,7 @@ mod recording;
 mod remains;
 pub(crate) mod replacement;
 mod rewrites;
+mod sent_copies;
 pub(crate) mod steps;
 pub(crate) mod targets;
 

@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! delete    after the waiting time: what the operators have named, if anything (`targets.rs`)
+//! sweep     removed data set versions lose what they kept, whatever the reclaim delay is (`reclaim/sweep.rs`)
 //! begin     a new ring key becomes due (`ring_keys/mod.rs`)
 //! replace   each bucket that has lost something gets a new key under it; other keys and rows of users are sealed again
 //! confirm   if there is a recovery key, operators confirm a new one: the present one opens the old ring keys
@@ -19,14 +20,15 @@ use super::targets::{TargetSearch, UnsealedTarget, unsealed_targets};
 use crate::side_by_side::side_by_side;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
+use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
-use metadata_core::DELETIONS_HELD;
 use metadata_core::peer_calls::RingErasure;
 use metadata_core::rows::versions;
+use metadata_core::{Core, DELETIONS_HELD};
 use metadata_state::command::{
     ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep, ListCommand,
 };
-use metadata_state::queries::datasets::find_dataset;
+use metadata_state::queries::datasets::{find_dataset, keeps_any};
 use metadata_state::queries::erasure::queue::stale_rows;
 use metadata_state::queries::erasure::targets::has_stale_list;
 use metadata_state::queries::removals::removals_are_held;
@@ -48,6 +50,7 @@ const BUCKETS_AT_ONCE: usize = 64;
 const ROWS_AT_ONCE: usize = 2048;
 
 const NO_RING_KEY: &str = "the new ring key is not in use yet";
+const SWEEPING: &str = "the rows of deleted buckets and data set versions are being removed";
 
 /// What is due.
 enum DestructionStep {
@@ -63,7 +66,7 @@ enum DestructionStep {
         number: u64,
         places: Range<u32>,
     },
-    /// The sweep has not yet removed all rows of deleted buckets.
+    /// The sweep has not yet removed all rows of deleted buckets, and of the versions that the operators have named.
     AwaitSweep,
     Begin {
         number: u64,
@@ -76,7 +79,49 @@ enum DestructionStep {
 }
 
 #[derive(Default)]
-pub(crate) struct Destruction(TargetSearch);
+pub(crate) struct Destruction {
+    search: TargetSearch,
+    /// By the number of the destruction.
+    before_beginning: RemovedVersions,
+    /// By the new ring key. Versions may be removed until the very moment at which the destruction begins.
+    before_new_keys: RemovedVersions,
+}
+
+/// A wait until removed data set versions keep no object. What they keep would be sealed again under the new keys.
+///
+/// Versions that are removed during the wait do not count, so it ends however many are.
+#[derive(Default)]
+struct RemovedVersions {
+    /// What waits, and the cluster time at which it began to.
+    since: Option<(u64, u64)>,
+    is_over: bool,
+}
+
+impl RemovedVersions {
+    async fn are_cleared(&mut self, core: &Core, waiting: u64) -> Result<bool, MetadataError> {
+        let since_ms = match self.since {
+            Some((known, since_ms)) if known == waiting => since_ms,
+            _ => {
+                let now_ms = core.read_few(cluster_time_ms).await?;
+                (self.since, self.is_over) = (Some((waiting, now_ms)), false);
+                now_ms
+            }
+        };
+        if !self.is_over {
+            let are_cleared = move |store: &Store| {
+                for row in DROPPED_DATASETS.entries(store, &[]) {
+                    let (id, dropped_ms) = row?;
+                    if dropped_ms <= since_ms && keeps_any(store, id)? {
+                        return Ok(false);
+                    }
+                }
+                Ok(true)
+            };
+            self.is_over = core.read(are_cleared).await?;
+        }
+        Ok(self.is_over)
+    }
+}
 
 impl Job<Destructions> for Destruction {
     async fn step(
@@ -87,7 +132,7 @@ impl Job<Destructions> for Destruction {
         let step = destructions.core.read(due_step).await?;
         destructions.searches.lock().forget_idle();
         if !destructions
-            .note_targets(&mut self.0, turn.deadline())
+            .note_targets(&mut self.search, turn.deadline())
             .await?
         {
             return Ok(Outcome::More);
@@ -95,6 +140,33 @@ impl Job<Destructions> for Destruction {
         let Some(step) = step else {
             return Ok(Outcome::Idle);
         };
+        let core = &destructions.core;
+        let is_swept = match step {
+            DestructionStep::Begin { number } => {
+                self.before_beginning.are_cleared(core, number).await?
+            }
+            DestructionStep::Replace { ring, .. } => {
+                self.before_new_keys.are_cleared(core, ring.into()).await?
+            }
+            _ => true,
+        };
+        let step = if is_swept {
+            step
+        } else {
+            DestructionStep::AwaitSweep
+        };
+        if matches!(
+            step,
+            DestructionStep::Seal(_) | DestructionStep::SealList { .. }
+        ) {
+            let TargetSearch { unasked, keys, .. } = &mut self.search;
+            if !destructions
+                .ask_for_sent_copies(unasked, keys, turn.deadline())
+                .await?
+            {
+                return Ok(Outcome::More);
+            }
+        }
         let deletes = matches!(step, DestructionStep::Delete { .. });
         let _guard = deletes.then_some(destructions.record_deleted().await?);
         match step {
@@ -102,7 +174,7 @@ impl Job<Destructions> for Destruction {
             DestructionStep::Delete { number } => {
                 turn.report("deletes what the operators have named");
                 destructions
-                    .delete_targets(number, &mut self.0, turn.deadline())
+                    .delete_targets(number, &mut self.search, turn.deadline())
                     .await?;
             }
             DestructionStep::ForgetQueue => destructions.propose_erasure(EraseStep::Forget).await?,
@@ -110,18 +182,16 @@ impl Job<Destructions> for Destruction {
             DestructionStep::SealList { number, places } => {
                 turn.report("searches for equal objects");
                 destructions
-                    .seal_list(number, places, &mut self.0.remains, turn.deadline())
+                    .seal_list(number, places, &mut self.search.remains, turn.deadline())
                     .await?;
             }
             DestructionStep::Seal(targets) => {
                 turn.report("searches for copies");
                 destructions
-                    .seal_targets(targets, &mut self.0, turn.deadline())
+                    .seal_targets(targets, &mut self.search, turn.deadline())
                     .await?;
             }
-            DestructionStep::AwaitSweep => {
-                turn.report("the rows of deleted buckets are being removed")
-            }
+            DestructionStep::AwaitSweep => turn.report(SWEEPING),
             DestructionStep::Begin { number } => {
                 destructions.begin_destruction_of_keys(number).await?;
                 return Ok(Outcome::waiting(NO_RING_KEY));
@@ -286,15 +356,22 @@ fn step_before_beginning(
             number,
             places: row.unsealed(),
         }
-    } else if has_rows_of_deleted_buckets(store)? {
+    } else if has_rows_with_names(store, row)? {
         DestructionStep::AwaitSweep
     } else {
         DestructionStep::Begin { number }
     })
 }
 
-/// Whether uploads or data set versions of a deleted bucket are left. Their rows have names.
-fn has_rows_of_deleted_buckets(store: &Store) -> Result<bool, StoreError> {
+/// Whether uploads or data set versions of a deleted bucket are left, or versions that the operators have named.
+fn has_rows_with_names(store: &Store, destruction: &DestructionRow) -> Result<bool, StoreError> {
+    for target in &destruction.targets {
+        if let DestructionTarget::Dataset { id, .. } = target
+            && DROPPED_DATASETS.contains(store, id)?
+        {
+            return Ok(true);
+        }
+    }
     for row in DROPPED_DATASETS.entries(store, &[]) {
         if find_dataset(store, row?.0)?.is_none() {
             return Ok(true);

@@ -38,7 +38,9 @@ pub(super) struct UnsealedTarget {
 #[derive(Default)]
 pub(crate) struct TargetSearch {
     copies: Option<((u64, u32), CopySearch)>,
-    keys: CopyKeys,
+    pub(super) keys: CopyKeys,
+    /// The place of the first record for whose sent copies the other sites were not asked.
+    pub(super) unasked: u32,
     noting: Option<Noting>,
     /// The place of the first target whose versions are not noted.
     unnoted: Option<u32>,
@@ -131,13 +133,15 @@ impl Destructions {
                 return Ok(());
             }
             let mut copies = search.found();
-            let is_complete = is_searchable && copies.len() <= MAX_HOLDERS;
+            let most = copies.len().max(search.sent_buckets.len());
+            let is_complete = is_searchable && most <= MAX_HOLDERS;
             copies.truncate(MAX_HOLDERS);
             let destroyed = DestroyedTarget {
                 target,
                 copies,
                 is_complete,
                 equal: equal.unwrap_or_default(),
+                sent: search.sent_buckets.into_iter().take(MAX_HOLDERS).collect(),
             };
             self.core.note_level().await?;
             let seal = DestructionCommand::SealTarget {

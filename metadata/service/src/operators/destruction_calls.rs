@@ -188,6 +188,7 @@ impl CallingOperator {
             buckets: search.found(),
             objects: search.objects.iter().map(|(object, _)| *object).collect(),
             versions: search.objects.iter().copied().collect(),
+            sent: search.sent_buckets.iter().copied().collect(),
             next: (!search.is_done()).then(|| CopyPosition(codec::encode(&search).into())),
         })
     }
@@ -295,6 +296,7 @@ impl CallingOperator {
             }
         };
         let mut copies = remaining_copies(&sealed);
+        let sent = Vec::from_iter(sealed.iter().flat_map(|one| &one.sent).copied());
         let mut targets: Vec<_> = sealed.iter().map(|one| one.target.clone()).collect();
         let mut findings = self.server().destructions.findings(number, sealed).await?;
         self.server()
@@ -312,7 +314,7 @@ impl CallingOperator {
                 .into_iter()
                 .filter(|it| !targets.iter().any(|all| all.is_bucket(it.id))),
         );
-        had.extend(targets.iter().map(DestructionTarget::bucket));
+        had.extend(targets.iter().map(DestructionTarget::bucket).chain(sent));
         let (exports, received_from) = self
             .server()
             .transfers

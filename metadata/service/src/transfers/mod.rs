@@ -10,6 +10,7 @@
 //! | `letters.rs` | carries requests to erase, and their answers |
 //! | `outgoing_requests.rs`, `incoming_requests.rs` | keep those requests |
 //! | `onward_requests.rs` | answers them for forks and further sites |
+//! | `sent_copies.rs` | asks for copies that have left from a fork, and are gone here |
 //! | `held_requests.rs` | remembers what to ask for while an erasure waits |
 //! | `named_records.rs` | what destructions here have named |
 //! | `erasures.rs` | the requests of sites below feature level 9 |
@@ -27,6 +28,7 @@ mod letters;
 mod named_records;
 mod onward_requests;
 pub(crate) mod outgoing_requests;
+pub(crate) mod sent_copies;
 mod sites;
 mod state;
 mod upkeep;

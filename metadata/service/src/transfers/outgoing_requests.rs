@@ -162,7 +162,7 @@ impl Transfers {
     }
 
     /// Without those that have asked for it themselves.
-    async fn sites_to_ask(
+    pub(super) async fn sites_to_ask(
         &self,
         subject: &Subject,
     ) -> Result<BTreeMap<ClusterId, String>, MetadataError> {

@@ -5,13 +5,14 @@
 
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
-use messages::copies::{CopyHolder, EqualPage, KeySearch};
+use messages::copies::{CopyHolder, CopyPage, EqualPage, KeySearch};
 use messages::destruction::DestructionTarget;
 use messages::metadata::{Bucket, MetadataError};
 use messages::takedown::{ListEntry, pages};
 use messages::{Destructions, MetadataService};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use types::BucketId;
 
 /// How long a command searches backwards, unless the search is its purpose.
 pub(crate) const BRIEFLY: Option<Duration> = Some(Duration::from_secs(10));
@@ -87,8 +88,9 @@ impl Whereabouts {
         target: &DestructionTarget,
     ) -> Result<BTreeSet<String>> {
         let mut sites = BTreeSet::new();
-        for bucket in BTreeSet::from_iter(self.all().chain([target]).map(DestructionTarget::bucket))
-        {
+        let mut buckets = senders_of(servers, target).await?;
+        buckets.extend(self.all().chain([target]).map(DestructionTarget::bucket));
+        for bucket in buckets {
             let sent = servers.bucket_transfers(bucket).await?.exports;
             sites.extend(sent.into_iter().map(|it| it.site));
         }
@@ -108,13 +110,29 @@ pub(crate) async fn holders_of(
     servers: &RemoteMetadata,
     target: &DestructionTarget,
 ) -> Result<BTreeSet<CopyHolder>, MetadataError> {
-    let (mut holders, mut from) = (BTreeSet::new(), None);
+    of_all_pages(servers, target, |page| page.buckets).await
+}
+
+/// The buckets from which a copy of a target may have left for another site. They need not have it any more.
+pub(crate) async fn senders_of(
+    servers: &RemoteMetadata,
+    target: &DestructionTarget,
+) -> Result<BTreeSet<BucketId>, MetadataError> {
+    of_all_pages(servers, target, |page| page.sent).await
+}
+
+async fn of_all_pages<T: Ord>(
+    servers: &RemoteMetadata,
+    target: &DestructionTarget,
+    part: fn(CopyPage) -> Vec<T>,
+) -> Result<BTreeSet<T>, MetadataError> {
+    let (mut all, mut from) = (BTreeSet::new(), None);
     loop {
-        let page = servers.find_copies(target.clone(), from).await?;
-        holders.extend(page.buckets);
-        from = page.next;
+        let mut page = servers.find_copies(target.clone(), from).await?;
+        from = page.next.take();
+        all.extend(part(page));
         if from.is_none() {
-            return Ok(holders);
+            return Ok(all);
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::plans;
 use super::targets::ObjectArg;
 use super::versions::describe;
-use crate::whereabouts::Whereabouts;
+use crate::whereabouts::{Whereabouts, senders_of};
 use anyhow::Result;
 use cli::client::buckets::all_buckets;
 use cli::client::cluster::Cluster;
@@ -115,6 +115,32 @@ async fn places(
     Ok(places)
 }
 
+/// The exports of the buckets that have sent a copy, and have it no more.
+async fn exports_of_gone_copies(
+    servers: &RemoteMetadata,
+    record: &DestructionTarget,
+    copies: &[DestructionTarget],
+) -> Result<Vec<Place>> {
+    let mut places = Vec::new();
+    for bucket in senders_of(servers, record).await? {
+        if copies
+            .iter()
+            .chain([record])
+            .any(|it| it.bucket() == bucket)
+        {
+            continue;
+        }
+        for export in servers.bucket_transfers(bucket).await?.exports {
+            let (number, id, at) = (export.number, bucket.number(), date(export.exported));
+            let note = format!(
+                "transfer {number} of the bucket with id {id}, {at}: may have a copy that is gone here"
+            );
+            places.push(("export", export.site, note));
+        }
+    }
+    Ok(places)
+}
+
 /// A kind of place, the place, the key there, and a note.
 type Row = (&'static str, String, String, String);
 
@@ -123,6 +149,9 @@ fn rows_of(cluster: &Cluster, object: &ObjectArg) -> Result<Vec<Row>> {
     let record = object.record(&buckets, None)?;
     let Whereabouts { copies, equals } = cluster.ask(async |servers: &RemoteMetadata| {
         Whereabouts::of(servers, &buckets, &record, None).await
+    })?;
+    let gone = cluster.ask(async |servers: &RemoteMetadata| {
+        exports_of_gone_copies(servers, &record, &copies).await
     })?;
     let (last_copy, mut rows) = (copies.len(), Vec::new());
     for (at, counted) in plans::count(cluster, &[vec![record], copies, equals].concat(), 0)?
@@ -145,6 +174,9 @@ fn rows_of(cluster: &Cluster, object: &ObjectArg) -> Result<Vec<Row>> {
             );
         }
     }
+    // The key of a copy that is gone is not known.
+    let without_key = |(kind, place, note)| (kind, place, String::new(), note);
+    rows.extend(gone.into_iter().map(without_key));
     Ok(rows)
 }
 
