@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import contents
 from .findings import Promise
+from .followers import note_followers
 from .model import AUTOMATIC, Bucket, Entry, Hall, Name
 from .s3 import CLIENT_KEY, Response
 
@@ -24,6 +25,7 @@ def judge(life: "Life", site: str) -> None:
     if not hall.is_serving:
         return
     time.sleep(max(0, hall.access_settles - time.monotonic()))
+    note_followers(life, hall)
     for bucket in list(hall.buckets.values()):
         reader = BucketReader(life, bucket)
         if reader.check_existence():

@@ -64,6 +64,8 @@ class Bucket:
     # The step that made it. Its name can be used again.
     made: int
     level: int = 0
+    # The last write before two operators lowered its label.
+    lowered_at: int = 0
     versioning: str = ""
     has_lock: bool = False
     is_shared: bool = False
@@ -185,6 +187,8 @@ class Destruction:
     last_write: int = 0
     # "waiting", "deleting", or "deleted" while keys are replaced.
     stage: str = "waiting"
+    # The step at which the deletion ended.
+    deleted_at: int = 0
     # The writes, and the names outside the model, that were left after the deletion.
     left: set[Hashable] = field(default_factory=set)
     # Of an erasure that is done: when, and whether the other site has decided about it.

@@ -18,6 +18,7 @@ from .findings import Ended, Inconclusive
 from .life import Life
 from .model import BUCKETS
 from .steps import ENDING, KINDS, STEPS, Refused, last_step
+from .steps.histories import RECLAIM_DELAYS
 
 SHORTENING_SECONDS = 1800
 # Site a stays at the feature level before while only these happen. So it has rows of both levels.
@@ -125,6 +126,7 @@ def draw(telling: Telling, seed: int, steps: int) -> None:
             life.transcript.append(f"kinds {' '.join(sorted(life.kinds))}")
             with telling.guarded():
                 life.open("a")
+            telling.take(f"set_reclaim_delay a {RECLAIM_DELAYS[seed % len(RECLAIM_DELAYS)]}")
 
         @rule(data=st.data())
         def take_a_step(self, data: st.DataObject) -> None:

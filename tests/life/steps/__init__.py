@@ -16,6 +16,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     failover,
     faults,
     half_broken,
+    histories,
     layouts,
     media,
     mirrors,
@@ -85,6 +86,9 @@ KINDS = {
         ("locks", "versions", "backups", "servers"),
         every=13,
         parts=("certificates", "retentions", "dates", "addresses"),
+    ),
+    "histories": Kind(
+        0, ("datasets", "access", "labels", "transfers", "media", "erasure", "destruction"), every=5
     ),
     "layouts": Kind(0, ("servers", "restarts"), every=17, parts=("racks", "space")),
     "protection": Kind(0, ("access", "labels", "keys", "import", "directories"), every=14),

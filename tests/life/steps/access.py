@@ -6,9 +6,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ..findings import Promise
+from ..followers import is_hidden, must_follow
 from ..life import Life
 from ..model import Bucket
-from ..site import NAMED_KEY
+from ..site import NAMED_KEY, until
 from .objects import clear
 from .table import accepted, each, step
 
@@ -65,7 +66,14 @@ def relabel(life: Life, bucket: Bucket, by: str) -> None:
         accepted(site.run(line))
         life.judge()
         accepted(site.run(line, operator=2))
+        bucket.lowered_at = next(life.writes)
     bucket.level = level
+    for other in life.hall(bucket).buckets.values():
+        if other.level < level and must_follow(other, bucket):
+            if not until(lambda other=other: is_hidden(life, other), 40):
+                detail = f"{other} has copies of {bucket}, and stays at level 0"
+                life.report(Promise.CLOSED, "copies follow a raise", detail)
+            other.level = level
 
 
 @step("access", 1, lambda life: life.working())

@@ -9,6 +9,7 @@ from ..findings import Promise
 from ..judge import BucketReader
 from ..life import Life
 from ..model import Destruction
+from .removals import check_exported_copies, check_nothing_is_kept
 
 RULE = "destroyed means unreadable"
 # The obstacles that a life can cause.
@@ -36,6 +37,7 @@ def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict
     """No name yields what was destroyed. Only an erasure takes the copies, too."""
     member, finding = destruction.member, finding_of(destruction, receipt)
     obstacles = {it["obstacle"] for it in finding.get("remaining", ())}
+    check_exported_copies(life, site, destruction, finding, receipt)
     # Equal objects excuse nothing that was approved.
     if finding["outcome"] == "outstanding" and obstacles != {"not_approved"}:
         life.lost |= destruction.contents
@@ -58,8 +60,9 @@ def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict
 def note_what_is_left(life: Life, site: str, destruction: Destruction) -> None:
     """A receipt describes the moment of the deletion, and not what is copied or received later."""
     hall = life.halls[site]
-    destruction.left = hall.writes()
+    destruction.left, destruction.deleted_at = hall.writes(), life.moment
     for bucket in hall.buckets.values():
+        check_nothing_is_kept(life, bucket)
         names = BucketReader(life, bucket).other_names()
         destruction.left |= {(bucket.made, name) for name, _ in names}
 
