@@ -167,6 +167,21 @@ def test_a_site_is_asked_for_a_fork_that_was_cleared_away(halls, a):
     assert {key for key in keys if f"/{key}" in "".join(asked)} == {"kept", "deleted"}
 
 
+def test_a_site_stays_outstanding_for_a_fork_whose_bucket_is_deleted(a):
+    fill(a, "origin", {"record": b"sent"})
+    copy(a.s3, "origin", "deleted")
+    (a.desk / "medium").mkdir()
+    a.run("strongroom dataset tag s3://deleted v1")
+    a.run("strongroom dataset export s3://deleted v1 medium --to hall-b")
+    a.run("strongroom dataset rm s3://deleted v1")
+    a.s3.delete_object(Bucket="deleted", Key="record")
+    a.s3.delete_bucket(Bucket="deleted")
+    assert "hall-b" in a.run("strongroom dataset where origin/record")
+    a.both(f"{BEGIN} --after 0m --erase origin/record")
+    finish(a)
+    assert receipt(a)[1]["origin/record"]["sites"] == [{"site": "hall-b", "answer": None}]
+
+
 def test_removed_versions_free_their_quota_under_a_long_reclaim_delay(tmp_path):
     with contextlib.closing(Hall("hall", tmp_path, "SECRET", is_isolated=False)) as hall:
         hall.run("strongroom settings set reclaim_after_seconds 172800")
