@@ -19,6 +19,7 @@
 //! | [`lifecycle`] | rules by which a bucket's objects expire |
 //! | [`cluster_settings`] | what is equal on all metadata servers |
 //! | [`codec`] | how all of that is encoded |
+//! | [`folded_name`] | paths without what machines write differently |
 //! | [`reason`] | codes of errors, for programs |
 //! | [`text`], [`wording`] | files as people save them; counts and lists in messages for people |
 //! | [`spelling`] | the forms in which people type a key or a person |
@@ -36,6 +37,7 @@ pub mod block;
 pub mod cluster_settings;
 pub mod codec;
 pub mod encryption;
+pub mod folded_name;
 pub mod host_address;
 pub mod id;
 pub mod label;

@@ -24,7 +24,9 @@ impl TextError {
     /// The message for a file that a spreadsheet may have saved.
     pub fn for_table(self) -> String {
         match self {
-            Self::NotUtf8 { .. } => format!("{self}, or in a spreadsheet as `CSV UTF-8`"),
+            Self::NotUtf8 { line } => {
+                format!("line {line}: the file is not in UTF-8; save it as CSV UTF-8")
+            }
             Self::CutOff => self.to_string(),
         }
     }

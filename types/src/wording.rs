@@ -14,9 +14,28 @@ pub fn short_list(items: impl ExactSizeIterator<Item: ToString>, named: usize) -
     Vec::from_iter(items.take(named).map(|item| item.to_string())).join(", ") + &rest
 }
 
+/// A name as people know it. Only characters that cannot be seen, or that steer a terminal, are escaped.
+pub fn printable(name: &str) -> String {
+    const PLAIN: [char; 3] = ['\'', '"', '\\'];
+    let mut shown = String::with_capacity(name.len());
+    for part in name.split_inclusive(PLAIN) {
+        let text = part.trim_end_matches(PLAIN);
+        shown.extend(text.escape_debug());
+        shown.push_str(&part[text.len()..]);
+    }
+    shown
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_what_cannot_be_seen_is_escaped() {
+        let known = "O'Brien\\\"Cafe\u{301}\"";
+        assert_eq!(printable(known), known);
+        assert_eq!(printable("a\n\u{1b}'\u{202e}"), r"a\n\u{1b}'\u{202e}");
+    }
 
     #[test]
     fn a_short_list_never_hides_a_single_item() {

@@ -23,7 +23,6 @@ mod description;
 mod diff;
 mod exclusions;
 mod findings;
-mod folded_name;
 mod fork;
 mod import;
 mod listed_sum;

@@ -7,13 +7,13 @@
 //! folded names, the closest spelling wins. A loose match proves nothing by itself: the checksum is still compared.
 
 use super::findings::{Findings, Kind};
-use super::folded_name::{SEPARATORS, fold, nfc, unpadded};
 use super::listed_sum::ListedSum;
 use super::source::SourceFile;
 use super::spool::{Sorted, Spool};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
+use types::folded_name::{SEPARATORS, fold, nfc, unpadded};
 
 /// How many names of a list are looked for in the source, to find the folder at which the two meet.
 const SAMPLE: usize = 500;

@@ -8,7 +8,6 @@ use super::algorithm::{ALGORITHMS, NAMES};
 use super::lines::Dialect;
 use super::list_file::ListFile;
 use crate::findings::{Findings, Kind};
-use crate::folded_name::unpadded;
 use crate::listed_sum::ListedSum;
 use crate::source::{Source, SourceFile};
 use crate::spool::{Sorted, Spool};
@@ -18,6 +17,7 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use types::folded_name::unpadded;
 use types::size::MIB;
 use types::text::TextReader;
 

@@ -10,7 +10,6 @@ pub(super) mod left_behind;
 
 use super::exclusions::Exclusions;
 use super::findings::{EXCLUDED, Findings, Kind};
-use super::folded_name::fold;
 use super::listed_sum::{ListHasher, ListedSum};
 use super::spool::{Sorted, Spool};
 use anyhow::{Result, bail, ensure};
@@ -23,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use types::attributes::ChecksumAlgorithm;
+use types::folded_name::fold;
 
 #[derive(clap::Args)]
 pub(super) struct SourceOptions {

@@ -1,11 +1,11 @@
 //! Names of files without the differences between machines: separators, capitals, normal forms and padding.
 
-use cli::client::label_names::composed;
+use crate::spelling::composed;
 
-pub(super) const SEPARATORS: [char; 2] = ['/', '\\'];
+pub const SEPARATORS: [char; 2] = ['/', '\\'];
 
 /// A name without what lists write differently.
-pub(super) fn fold(name: &str) -> String {
+pub fn fold(name: &str) -> String {
     let parts = unpadded(name)
         .split(SEPARATORS)
         .filter(|part| !matches!(*part, "" | "."));
@@ -14,11 +14,11 @@ pub(super) fn fold(name: &str) -> String {
 }
 
 /// A name without the spaces that an editor or a table has left at the end of its line.
-pub(super) fn unpadded(name: &str) -> &str {
+pub fn unpadded(name: &str) -> &str {
     name.trim_end_matches([' ', '\t'])
 }
 
-pub(super) fn nfc(text: &str) -> String {
+pub fn nfc(text: &str) -> String {
     match text.is_ascii() {
         true => text.to_owned(),
         false => composed(text),
