@@ -7,9 +7,10 @@ use messages::metadata::{
     KeyHistory, LeftOutObject, ListChanges, MirrorChange, MirrorStage, MirrorWork, PendingRewrite,
     ShardVerdict, WallTime, WantedExport,
 };
+use messages::resolution::{ListableBucket, ResolveStep, ResolvedPage};
 use messages::takedown::WaitingShards;
-use types::ObjectKey;
 use types::id::BucketId;
+use types::{Label, ObjectKey};
 
 /// Each is the [call](messages::MetadataService) with its name, and has its errors.
 macro_rules! calls {
@@ -41,6 +42,7 @@ calls! {
     fn promote_mirror(bucket: BucketId) -> bool;
     fn demote_bucket(bucket: BucketId) -> ();
     fn waiting_shards(bucket: BucketId) -> WaitingShards;
+    fn preview_takedown(bucket: BucketId, label: Label, requests: Vec<ListableBucket>, step: ResolveStep) -> ResolvedPage;
     fn erasure_count(bucket: BucketId) -> Option<u64>;
     fn next_rewrite(bucket: BucketId, key: ObjectKey, last: Option<ShardVerdict>) -> Option<PendingRewrite>;
     fn key_histories(bucket: BucketId, arrivals: Vec<Arrival>) -> Vec<KeyHistory>;

@@ -98,6 +98,9 @@ pub struct KeyRule {
 /// A request for approval.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApprovalRequest {
+    /// 0 from servers of release 0.5.0.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub number: u64,
     /// The action.
     pub subject: ApprovalSubject,
     /// The operator who requested it, which counts as an approval.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use types::id::{BucketId, VersionId};
+use types::id::BucketId;
 use types::name::{BucketName, ObjectKey};
 
 /// What no search for copies finds, for people. A cluster keeps records of copies from feature level 8 on.
@@ -31,27 +31,9 @@ pub struct CopyPage {
     pub buckets: Vec<CopyHolder>,
     /// Where to go on. `None`: this was the last part.
     pub next: Option<CopyPosition>,
-    /// For a record: the objects in those buckets.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub objects: Vec<CopiedObject>,
-    /// For a record: the versions of those objects that are copies.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub versions: Vec<(CopiedObject, VersionId)>,
     /// The buckets from which a copy may have left for another site. They need not have it any more.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sent: Vec<BucketId>,
-}
-
-/// A part of the search for equal objects.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EqualPage {
-    /// Each is a record with one version. The records themselves and their copies are among them.
-    pub objects: Vec<crate::destruction::DestructionTarget>,
-    /// The sums that those have.
-    pub sums: Vec<crate::takedown::ListedSum>,
-    /// Object versions that could not be compared with the sums.
-    pub not_checked: u64,
-    pub next: Option<CopyPosition>,
 }
 
 /// An object with a copy. The record of a copy has only a digest of its key.

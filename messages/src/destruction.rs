@@ -4,13 +4,13 @@
 //! key. A destruction replaces that key and has every metadata server erase the old one. It takes two operators and a
 //! waiting time. Operators can name what is deleted first.
 
-use super::copies::{CopyHolder, CopyPage, CopyPosition, EqualPage};
+use super::copies::{CopyHolder, CopyPage, CopyPosition};
 use super::metadata::WallTime;
 use super::records::{RecordVersion, TargetFinding};
 use super::recovery::RecoveryKeyId;
 use super::service::service;
 use super::usage::WalkProgress;
-use crate::copies::{CopiedObject, KeySearch};
+use crate::resolution::{ResolveStep, ResolvedPage};
 use crate::sites::OutstandingExports;
 use crate::takedown::{ListEntry, ListSummary, SumFinding};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ use std::fmt;
 use types::codec::is_default;
 use types::id::{BucketId, NodeId, VersionId};
 use types::name::{BucketName, ObjectKey};
+use types::wording::printable;
 
 /// Longest reason, in bytes.
 pub const MAX_REASON: usize = 200;
@@ -113,15 +114,15 @@ impl fmt::Display for DestructionTarget {
         match self {
             Self::Dataset { name, .. } => write!(f, "data set version {name}"),
             Self::Object { name, key, .. } => {
-                write!(f, "object {name}/{}", key.as_str().escape_debug())
+                write!(f, "object {name}/{}", printable(key.as_str()))
             }
             Self::Record {
                 name, key, member, ..
             } => {
-                write!(f, "record {name}/{}", key.as_str().escape_debug())?;
+                write!(f, "record {name}/{}", printable(key.as_str()))?;
                 member
                     .iter()
-                    .try_for_each(|member| write!(f, ", member {}", member.escape_debug()))
+                    .try_for_each(|member| write!(f, ", member {}", printable(member)))
             }
             Self::Bucket { name, .. } => write!(f, "bucket {name}"),
         }
@@ -360,13 +361,9 @@ service! {
         /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn find_copies(target: DestructionTarget, from: Option<CopyPosition>) -> CopyPage;
-        /// Searches for the objects with some sums, or with a record's bytes in its tenant. Calls with a page of entries add
-        /// them to the search, and calls without any go on with it.
+        /// Resolves a takedown, in all buckets.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
-        fn find_equal(entries: Vec<ListEntry>, from: Option<CopyPosition>) -> EqualPage;
-        /// Searches a bucket for the key of a copy, from a position on. Needs feature level 8.
-        #[call(Idempotent, by: Operator, audit: Read, scope: none)]
-        fn name_copy(copy: CopiedObject, like: ObjectKey, from: Option<ObjectKey>) -> KeySearch;
+        fn resolve_takedown(step: ResolveStep) -> ResolvedPage;
         /// The contents that a key has, the newest first, and those it had of which copies remain. Of more than
         /// [`MAX_RECORD_VERSIONS`](super::records::MAX_RECORD_VERSIONS), it lists one too many. `only` chooses some.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]

@@ -30,6 +30,7 @@ pub mod recoding;
 pub mod records;
 pub mod recovery;
 pub mod redundancy;
+pub mod resolution;
 pub mod roles;
 pub mod row_cache;
 pub mod scrub;

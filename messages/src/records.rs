@@ -3,6 +3,7 @@
 use super::destruction::DestructionTarget;
 use super::letters::ErasureAnswer;
 use super::metadata::{ErasureObstacle, WallTime};
+use crate::resolution::ResolvedName;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use types::id::{BucketId, VersionId};
@@ -56,6 +57,12 @@ pub struct TargetFinding {
     /// The other sites that were asked to erase it, too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sites: Vec<SiteFinding>,
+    /// From feature level 11 on: the copies that were erased under other names, and what stays.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<ResolvedName>,
+    /// There were more of those than fit.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub has_more_names: bool,
 }
 
 /// About this cluster. [`TargetFinding::sites`] is about the others.

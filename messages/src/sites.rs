@@ -165,6 +165,9 @@ pub struct OutstandingExports {
     pub bucket: BucketId,
     /// Their numbers in the ledger.
     pub transfers: Vec<u64>,
+    /// That of the bucket, unless it is deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<types::BucketName>,
 }
 
 service! {

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use std::fmt;
 use types::codec::{self, is_default};
 use types::id::BucketId;
-use types::name::ObjectKey;
+use types::name::{BucketName, ObjectKey};
 
 /// The feature level that lists need.
 pub const LIST_LEVEL: u32 = 10;
@@ -92,7 +92,7 @@ impl fmt::Display for ListSummary {
 }
 
 /// The parts in which a list is sent.
-pub fn pages(mut left: &[ListEntry]) -> impl Iterator<Item = &[ListEntry]> {
+pub fn pages<T: Serialize>(mut left: &[T]) -> impl Iterator<Item = &[T]> {
     std::iter::from_fn(move || {
         let (mut count, mut bytes) = (0, 0);
         while count < left.len().min(PAGE_ENTRIES) && bytes < PAGE_BYTES {
@@ -108,6 +108,9 @@ pub fn pages(mut left: &[ListEntry]) -> impl Iterator<Item = &[ListEntry]> {
 pub struct SumFinding {
     pub target: ListedSum,
     pub outcome: TargetOutcome,
+    /// The name of the sum's bucket. Receipts from below feature level 11 lack it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub name: Option<BucketName>,
 }
 
 /// What the erasure under way needs from the users of a bucket.

@@ -201,7 +201,7 @@ def take_down(desk, steward):
     Path("order.csv").write_text(f"Name;SHA-256\r\n=cmd.txt;\r\n;{digest}\r\nabsent;", "utf-16")
     steward.go("Take down")
     steward.drop("Takedown list", "order.csv")
-    steward.sees("found 2", "not found 1", "images/tile-05.png")
+    steward.sees("2 names are erased for good", "NOT FOUND 1", "images/tile-05.png")
     steward.look("takedown")
     steward.download("Save the list")
     assert not re.search(r'(^|[,"\n])=', Path("erase-list.csv").read_text())
@@ -209,10 +209,14 @@ def take_down(desk, steward):
     for who, outcome in (("first", "nothing is destroyed yet"), ("second", "begins now")):
         operator = type(steward)(desk, steward.context, who)
         operator.go("Take down")
-        operator.drop("Takedown list", "erase-list.csv")
-        operator.fill({"Reason": "order 7", "Waiting time": "0m"})
-        operator.press("Dry run")
-        operator.sees("to be erased: 2", "NOT FOUND here: 1")
+        if who == "first":
+            operator.drop("Takedown list", "erase-list.csv")
+            operator.fill({"Reason": "order 7", "Waiting time": "0m"})
+            operator.press("Dry run")
+        else:
+            operator.sees("Requests that wait", "order 7")
+            operator.press(re.search(r"Look at request \d+", operator.main.inner_text())[0])
+        operator.sees("2 names are erased for good", "NOT FOUND 1", "reason: order 7")
         if who == "first":
             operator.fill({"Record": "coastline/=cmd.txt"})
             operator.press("Find")
@@ -229,9 +233,13 @@ def take_down(desk, steward):
             operator.download("Save its receipt")
         operator.page.close()
 
-    Path("keys.txt").write_text("=cmd.txt\nnotes.txt\nnotes")
+    Path("keys.txt").write_text("=cmd.txt\n./notes.txt")
     steward.drop("Takedown list", "keys.txt")
-    expect(steward.main.locator("td .state")).to_have_text(["erased before", "found", "not found"])
+    steward.sees("erased before", "STAYS: similar name", "0 names are erased")
+    steward.press("Add them")
+    steward.sees("goes: added", "1 name is erased")
+    steward.download("Save all names")
+    assert "coastline/notes.txt" in Path("names.csv").read_text()
     steward.go("Receipts")
     expect(steward.main.get_by_role("textbox")).to_have_value(CA)
     steward.drop("Receipt", "receipt.json")

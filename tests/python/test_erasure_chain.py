@@ -87,7 +87,8 @@ def test_a_receipt_stays_outstanding_while_any_site_has_the_record(tmp_path):
         a.s3.copy_object(Bucket="moved", Key="new", CopySource="moved/old")
 
         begin = f"{BEGIN} --after 0m --erase corpus/forked --erase corpus/onward --erase moved/new"
-        assert "moved/old has the same bytes" in a.run(f"{begin} --dry-run")
+        rows = a.run(f"{begin} --dry-run").splitlines()
+        assert any(it.startswith("STAYS: source") and it.endswith("moved/old") for it in rows)
         a.both(begin)
         finish(a)
         publish("v3")

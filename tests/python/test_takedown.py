@@ -55,8 +55,9 @@ def test_one_receipt_gives_the_outcome_of_each_line(halls):
     (a.desk / "saved.csv").write_bytes(saved.encode("utf-16"))
 
     begin = f"{BEGIN} --after 1h --in corpus --erase-list"
-    notes = a.json(f"{begin} order.csv --dry-run")["notes"]
-    assert (notes["equal"], notes["locked"]) == (["record corpus/again"], ["record worm/held"])
+    names = a.json(f"{begin} order.csv --dry-run")["names"]
+    staying = [(it["fate"], it["key"]) for it in names if it["fate"] in ("equal", "locked")]
+    assert staying == [("locked", "held"), ("equal", "again")]
     digest = a.json(f"{begin} order.csv")["list"]["digest"]
     assert "begins in 1h" in a.run(f"{begin} saved.csv", operator="profile-2.toml")
     put(a, "corpus/late", b"late")

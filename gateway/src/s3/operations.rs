@@ -6,7 +6,7 @@ mod selection;
 
 use super::bucket::{
     audit_report, buckets, create, digests, known_settings, label, list, list_versions,
-    object_lock, policy, versioning,
+    object_lock, policy, takedown, versioning,
 };
 use super::call::{Call, Payload};
 use super::copy::copy_source::COPY_SOURCE as COPY;
@@ -64,6 +64,7 @@ static OPERATIONS: &[Operation] = operations! {
     DemoteBucket                POST   Bucket  ["demote"]                       transfer::demote();
     RecallMirrorState           POST   Bucket  ["recall"]                       transfer::recall();
     ExchangeSiteLetters         POST   Bucket  ["letters"]                      transfer::letters(body);
+    ListTakedownNames           POST   Bucket  ["takedown"]                     takedown::preview(body);
     ListErasedKeys              POST   Bucket  ["erased"]                       transfer::erased_keys(body);
     GetDatasetProof             GET    Bucket  ["dataset", "proof"]             transfer::proof();
     ListWaitingShards           POST   Bucket  ["redact"]                       redaction::waiting();

@@ -28,6 +28,7 @@ mod version;
 
 use crate::checkup::ProbeReport;
 use crate::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
+use crate::resolution::{ListableBucket, ResolveStep, ResolvedPage};
 use crate::service::service;
 use crate::takedown::WaitingShards;
 use crate::trail::{BucketReport, BucketReportPage};
@@ -387,6 +388,12 @@ service! {
         /// The shards of a bucket that a destruction waits for.
         #[call(Idempotent, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
         fn waiting_shards(bucket: BucketId) -> WaitingShards;
+
+        /// Resolves a takedown for the owner of a bucket, as far as `label` reaches. The first step says in `requests` which
+        /// buckets the owner may list.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Read, scope: covered_label(label), read(bucket))]
+        fn preview_takedown(bucket: BucketId, label: Label, requests: Vec<ListableBucket>, step: ResolveStep)
+            -> ResolvedPage;
 
         /// What gateways of feature level 8 ask in place of `next_rewrite`. They miss members, so it is refused.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]

@@ -10,7 +10,6 @@ use messages::admin::ServerRole;
 use messages::approvals::ApprovalSubject;
 use messages::calls::*;
 use messages::certificates::CertificateRole;
-use messages::copies::CopiedObject;
 use messages::destruction::{DestructionTarget, PlanPosition};
 use messages::labels::Relabel;
 use messages::metadata::{
@@ -23,6 +22,7 @@ use messages::metadata::{
 use messages::named_keys::NamedKeyChange;
 use messages::origin::RequestOrigin;
 use messages::policies::{PolicyChange, PolicyHolder};
+use messages::resolution::{ListLine, ListableBucket, NamedBucket, Names, Purpose, ResolveStep};
 use messages::roles::{AssumedRole, NewSession, SessionOrigin};
 use messages::takedown::{ListEntry, ListSummary, ListedSum};
 use messages::trail::RefusedRequest;
@@ -37,10 +37,6 @@ use types::placement::{Disk, Slot};
 use types::*;
 
 const BUCKET: BucketId = BucketId::new(1);
-const COPY: CopiedObject = CopiedObject {
-    bucket: BUCKET,
-    digest: [6; 32],
-};
 const DISK: DiskId = DiskId::new(4);
 const NODE: NodeId = NodeId::new(2);
 const SESSION: SessionId = SessionId::new(5);
@@ -182,7 +178,6 @@ fn transfer_calls(line: &Line) {
     send(line.promote_mirror(BUCKET));
     send(line.demote_bucket(BUCKET));
     send(line.pending_rewrite(BUCKET, key(), Some(clean)));
-    send(line.name_copy(COPY, key(), Some(key())));
     let verdict = ShardVerdict {
         at: None,
         version: clean,
@@ -214,7 +209,28 @@ fn transfer_calls(line: &Line) {
         bucket: Some(BUCKET),
     })];
     let list = ListSummary::default().and(&entries);
-    send(line.find_equal(entries.clone(), None));
+    let bucket = NamedBucket {
+        name: name(),
+        id: Some(BUCKET),
+        label: Some(Label::default()),
+    };
+    let names = Names::Key {
+        bucket,
+        key: key(),
+        member: Some("1.jpg".into()),
+        versions: vec![clean],
+    };
+    send(line.resolve_takedown(ResolveStep::Add {
+        search: 5,
+        first: 500,
+        lines: vec![ListLine { number: 502, names }],
+    }));
+    let begin = ResolveStep::Begin(Purpose::Select {
+        after_ms: 60_000,
+        with_related: true,
+    });
+    let listable = vec![ListableBucket { bucket: BUCKET }];
+    send(line.preview_takedown(BUCKET, Label::default(), listable, begin));
     send(line.add_to_list(ListSummary::default(), entries));
     send(line.destroy_list("order 7".into(), 0, list));
     send(line.requested_erasures(BUCKET, None));
@@ -485,7 +501,6 @@ fn calls_without(line: &Line) {
     send(line.trail(None));
     send(line.stop_recoding(None));
     send(line.pending_rewrite(BUCKET, key(), None));
-    send(line.name_copy(COPY, key(), None));
     send(line.next_rewrite(BUCKET, key(), None));
     send(line.sign_out("campus".into(), None));
     send(line.check_directory("campus".into(), None));

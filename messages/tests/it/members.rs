@@ -357,6 +357,7 @@ fn messages_about_cluster_time_stay_the_same() {
 #[test]
 fn messages_about_approvals_stay_the_same() {
     let waits = ApprovalRequest {
+        number: 0,
         subject: ApprovalSubject::AddKey {
             user: "ada".into(),
             label: super::label(),

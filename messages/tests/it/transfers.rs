@@ -2,7 +2,6 @@
 
 use super::*;
 use messages::approvals::ApprovalSubject;
-use messages::copies::{CopiedObject, CopyPage, KeySearch};
 use messages::destruction::DestructionTarget;
 use messages::sites::*;
 use types::attributes::WritePurpose;
@@ -343,29 +342,11 @@ fn messages_about_erased_records() {
         other_members: Vec::new(),
     };
     golden("pending-rewrite", &pending);
-    let page = CopyPage {
-        sent: Vec::new(),
-        buckets: Vec::new(),
-        next: None,
-        objects: vec![CopiedObject {
-            bucket: BUCKET,
-            digest: [6; 32],
-        }],
-        versions: Vec::new(),
-    };
-    golden("copies-of-a-record", &page);
-    golden(
-        "key-searches",
-        &[
-            KeySearch::Found(key()),
-            KeySearch::After(key()),
-            KeySearch::Missing,
-        ],
-    );
     let exports = OutstandingExports {
         site: "north".into(),
         bucket: BUCKET,
         transfers: vec![6, 7],
+        name: None,
     };
     golden("outstanding-exports", &exports);
 }

@@ -45,7 +45,7 @@ routes! {
         mirror_work, note_mirror, change_mirror, promote_mirror, demote_bucket, key_histories, exchange_letters,
         leave_out, open_older_import, recall_state;
     recoder: Recoder => stage_dataset, unstage_dataset, dataset_staging, recode_tasks, commit_recoded;
-    destructions: Destructions => pending_rewrite, next_rewrite, waiting_shards, erasure_count;
+    destructions: Destructions => pending_rewrite, next_rewrite, waiting_shards, erasure_count, preview_takedown;
     usage: Usage => fits;
     health: Health => next_probe, note_gateway_vitals;
     #[by the server] commit_object

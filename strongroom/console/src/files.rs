@@ -37,6 +37,7 @@ const FILES: &[(&str, &str)] = files![
     "pages/version.js",
     "pages/work.js",
     "receipt.js",
+    "resolution.js",
     "state.js",
     "steward.html",
     "steward/compare.js",

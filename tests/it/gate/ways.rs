@@ -201,6 +201,7 @@ pub(super) const SETTINGS: &[Way] = &[
     way("DeleteBucketPolicy",                          "LA......", "DELETE /{b}?policy"),
 
     // The owner sends these.
+    way("ListTakedownNames",                           "L......O", "POST /{b}?takedown").body(r#"{"Begin":{"Select":{"after_ms":0,"with_related":false}}}"#).shows("search"),
     way("GetBucketAudit",                              "L......O", "GET /{b}?audit").shows("PutObject"),
     way("ReleaseBucket",                               "L......O", "POST /{b}?release"),
     way("PutBucketLabel",                              "L......O", "PUT /{b}?label=level 1"),

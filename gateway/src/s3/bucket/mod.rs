@@ -16,4 +16,5 @@ pub(crate) mod notification;
 pub(crate) mod object_lock;
 pub(crate) mod policy;
 pub(crate) mod settings;
+pub(crate) mod takedown;
 pub(crate) mod versioning;

@@ -4,6 +4,7 @@ use super::access::{Listing, Whole};
 use super::decision::SeenBucket;
 use super::permit::Permit;
 use crate::auth::caller::Requester;
+use crate::auth::decision::Clearance;
 use crate::auth::label_names;
 use crate::s3::protocol::error::ToS3;
 use client::{BucketError, ListError};
@@ -13,8 +14,9 @@ use messages::metadata::{
     ListObjects, ListPage, ListUploads, ListVersions, Tags, UploadPage, VersionPage,
     VersionPosition, Versioning,
 };
+use messages::resolution::{ListableBucket, ResolveStep, ResolvedPage};
 use messages::trail::{AuditFilter, BucketReport, BucketReportPage};
-use s3s::S3Result;
+use s3s::{S3ErrorCode, S3Result};
 use types::{Label, LabelCatalogue, ObjectKey, VersionId};
 
 impl Permit<Whole> {
@@ -159,6 +161,30 @@ impl Permit<Whole> {
             })
         })
         .await
+    }
+
+    /// A step of a takedown's preview. It names only what the caller's label covers, and only keys that the caller may list.
+    pub(crate) async fn preview_takedown(&self, step: ResolveStep) -> S3Result<ResolvedPage> {
+        let Requester::User(caller) = self.requester() else {
+            return Err(S3ErrorCode::AccessDenied.into());
+        };
+        let mut listable = Vec::new();
+        if let ResolveStep::Begin(_) = step {
+            let all = self.asker.scope(self.asker.client().buckets()).await;
+            for bucket in all.map_err(ToS3::to_s3)? {
+                let id = bucket.id;
+                if caller.owns(&bucket)
+                    && self.requester().clearance(&bucket) != Clearance::Hidden
+                    && self.asker.may_list_all(bucket).await?
+                {
+                    listable.push(ListableBucket { bucket: id });
+                }
+            }
+        }
+        let label = caller.label().clone();
+        self.read(|client, bucket| client.preview_takedown(bucket.id, label, listable, step))
+            .await
+            .map_err(ToS3::to_s3)
     }
 
     pub(crate) async fn datasets(&self) -> Result<Vec<Dataset>, BucketError> {

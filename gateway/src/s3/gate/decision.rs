@@ -7,13 +7,13 @@
 //!
 //! An owner's request to a bucket without a policy costs no call. Whatever decides a read must be part of its [`Stamp`].
 
-use super::access::{Change, Need, OpenUpload, Scope};
+use super::access::{Change, Listing, NO_CHANGE, Need, OpenUpload, Scope};
 use super::asker::Asker;
 use super::conditions::{CHANGE_KEYS, Conditions, EXISTING_TAGS};
 use super::settings::AccessSettings;
 use super::stamp::Stamp;
 use crate::auth::acl::{AclRule, granted};
-use crate::auth::action::Action;
+use crate::auth::action::{Action, LIST_BUCKET, LIST_BUCKET_VERSIONS};
 use crate::auth::decision::{
     AccessCase, AclGrant, Clearance, PublicAccess, Standing, Verdict, decide,
 };
@@ -118,6 +118,27 @@ impl Asker {
             recalled: None,
             stamp: OnceCell::new(),
         })
+    }
+
+    /// Whether the caller may list all objects and versions of a bucket that it has not asked for. No is not a refusal.
+    pub(super) async fn may_list_all(&self, bucket: Bucket) -> S3Result<bool> {
+        let seen = SeenBucket {
+            settings: Some(self.settings(&bucket).await?),
+            ..SeenBucket::new(bucket)
+        };
+        let listing = Listing::default();
+        for action in [LIST_BUCKET, LIST_BUCKET_VERSIONS] {
+            let question = Question {
+                action,
+                scope: Scope::Listing(&listing),
+                change: &NO_CHANGE,
+                need: Need::Grant,
+            };
+            if self.decide(Place::Bucket(&seen), question).await? != Answer::Allowed {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     pub(super) async fn settings(&self, bucket: &Bucket) -> S3Result<AccessSettings> {

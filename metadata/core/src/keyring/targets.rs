@@ -24,6 +24,11 @@ pub struct DestroyedTarget {
     /// Buckets from which a copy of it may have left for another site.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sent: Vec<BucketId>,
+    /// As in [`TargetFinding`](messages::records::TargetFinding), like the next one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<messages::resolution::ResolvedName>,
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub has_more_names: bool,
 }
 
 impl From<DestructionTarget> for DestroyedTarget {
@@ -34,6 +39,8 @@ impl From<DestructionTarget> for DestroyedTarget {
             is_complete: false,
             equal: EqualVersions::default(),
             sent: Vec::new(),
+            names: Vec::new(),
+            has_more_names: false,
         }
     }
 }

@@ -1,31 +1,19 @@
 //! Finds objects by their bytes: those with a listed sum, and those that are equal to a record without being its copy, such as
-//! its source, its former name or a second upload.
+//! its source, its former name or a second upload. It also finds the keys that are spelled almost like a record's.
 //!
 //! No index leads to them, so the search walks through buckets. One walk serves any number of records.
 
 use super::Destructions;
-use crate::side_by_side::side_by_side;
-use crate::transfers::held_requests::{ApprovedVersion, sums_of};
+use crate::transfers::held_requests::sums_of;
 use crate::transfers::outgoing_requests::Subject;
-use messages::copies::{CopyPosition, EqualPage};
-use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
-use messages::records::MAX_RECORD_VERSIONS;
-use messages::takedown::{ListEntry, ListedSum};
-use metadata_core::random;
+use messages::resolution::Fate;
+use messages::takedown::ListedSum;
 use metadata_state::queries::erasure::equals::{Candidate, WalkPosition, Wanted, candidates};
-use metadata_state::queries::erasure::heads_of;
-use metadata_state::store::Store;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::Instant;
-use types::id::VersionId;
-use types::{Attributes, codec};
-
-/// Most searches of operators that are kept, and for how long after their last call.
-const MAX_SEARCHES: usize = 8;
-const KEPT: Duration = Duration::from_secs(60);
+use types::folded_name::fold;
+use types::{Attributes, BucketId, ObjectKey, VersionId};
 
 /// What a search looks for.
 #[derive(Clone, Default)]
@@ -45,92 +33,20 @@ pub(super) struct Match {
     /// The places of the records that it equals.
     pub(super) records: BTreeSet<u32>,
     pub(super) sums: Vec<ListedSum>,
+    is_source: bool,
 }
 
-/// Those of operators, the one that was used last at the end. A list is too long to travel with each call.
-#[derive(Default)]
-pub(super) struct OpenSearches(VecDeque<(u64, Instant, Arc<Sought>)>);
+impl Match {
+    /// If it equals a record.
+    pub(super) fn fate(&self) -> Fate {
+        match self.is_source {
+            true => Fate::Source,
+            false => Fate::Equal,
+        }
+    }
+}
 
 impl Destructions {
-    /// As the call with this name.
-    pub(crate) async fn find_equal(
-        &self,
-        entries: Vec<ListEntry>,
-        from: Option<CopyPosition>,
-        deadline: Instant,
-    ) -> Result<EqualPage, MetadataError> {
-        let (id, position): (u64, WalkPosition) = match from {
-            Some(from) => codec::decode(&from.0)
-                .map_err(|error| MetadataError::Malformed(error.to_string()))?,
-            None => (self.searches.lock().begin(), WalkPosition::default()),
-        };
-        let (mut page, mut next) = (EqualPage::default(), Some(position));
-        if entries.is_empty() {
-            let sought = Arc::clone(self.searches.lock().get(id)?);
-            loop {
-                for Match { object, sums, .. } in self
-                    .next_matches(&sought, &mut next, &mut page.not_checked)
-                    .await?
-                {
-                    let Candidate {
-                        bucket,
-                        name,
-                        key,
-                        head,
-                        ..
-                    } = object;
-                    page.objects.push(DestructionTarget::Record {
-                        bucket,
-                        name,
-                        key,
-                        member: None,
-                        versions: vec![head.version],
-                    });
-                    page.sums.extend(sums);
-                }
-                if next.is_none()
-                    || Instant::now() >= deadline
-                    || page.objects.len() >= MAX_RECORD_VERSIONS
-                {
-                    break;
-                }
-            }
-        } else {
-            let versions = side_by_side(&entries, |entry| self.versions_of(entry)).await?;
-            Arc::make_mut(self.searches.lock().get(id)?).add(versions.concat(), entries);
-        }
-        page.next = next.map(|it| CopyPosition(codec::encode(&(id, it)).into()));
-        Ok(page)
-    }
-
-    /// A record without versions stands for all that its key has.
-    async fn versions_of(&self, entry: &ListEntry) -> Result<Vec<Subject>, MetadataError> {
-        let (mut all, ListEntry::Record(mut record)) = (Vec::new(), entry.clone()) else {
-            return Ok(Vec::new());
-        };
-        if let DestructionTarget::Record {
-            bucket,
-            key,
-            versions,
-            ..
-        } = &mut record
-            && versions.is_empty()
-        {
-            let object = (*bucket, key.clone());
-            let ids = move |store: &Store| {
-                heads_of(store, &object)
-                    .take(MAX_RECORD_VERSIONS)
-                    .map(|head| Ok(head?.version))
-                    .collect()
-            };
-            *versions = self.core.read(ids).await?;
-        }
-        for version in ApprovedVersion::all_of((0, 0), &record) {
-            all.extend(self.transfers.subject(&version).await?);
-        }
-        Ok(all)
-    }
-
     /// Those of the next stretch. A failure leaves the position and the count as they are.
     pub(super) async fn next_matches(
         &self,
@@ -149,6 +65,15 @@ impl Destructions {
         let (mut matches, mut unknown) = (Vec::new(), 0);
         for object in all {
             tokio::task::coop::consume_budget().await;
+            if !object.is_compared {
+                matches.push(Match {
+                    object,
+                    records: BTreeSet::new(),
+                    sums: Vec::new(),
+                    is_source: false,
+                });
+                continue;
+            }
             let attributes = match self
                 .objects
                 .attributes(object.bucket, &object.key, &object.head)
@@ -165,8 +90,9 @@ impl Destructions {
             );
             unknown += u64::from(sums.is_none());
             let sums = sums.unwrap_or_default();
-            if !records.is_empty() || !sums.is_empty() {
+            if !records.is_empty() || !sums.is_empty() || !object.spelled_like.is_empty() {
                 matches.push(Match {
+                    is_source: object.copies.iter().any(|it| sought.by_id.contains_key(it)),
                     object,
                     records,
                     sums,
@@ -179,10 +105,36 @@ impl Destructions {
 }
 
 impl Sought {
-    /// Takes only the sums of the entries.
-    pub(super) fn add(&mut self, versions: Vec<Subject>, entries: Vec<ListEntry>) {
+    /// A search that enters only these buckets.
+    pub(super) fn within(buckets: BTreeSet<BucketId>) -> Self {
+        let wanted = Wanted {
+            within: Some(buckets),
+            ..Wanted::default()
+        };
+        Self {
+            wanted: wanted.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Looks for the keys that are spelled like that of the record at this place.
+    pub(super) fn spell(&mut self, bucket: BucketId, key: &ObjectKey, place: u32) {
+        Arc::make_mut(&mut self.wanted).spell(bucket, fold(key.as_str().trim_start()), place);
+    }
+
+    /// The same for the keys in a folder.
+    pub(super) fn spell_folder(&mut self, bucket: BucketId, key: &ObjectKey, place: u32) {
+        Arc::make_mut(&mut self.wanted).spell(bucket, fold(key.as_str().trim_start()) + "/", place);
+    }
+
+    pub(super) fn add(
+        &mut self,
+        versions: Vec<Subject>,
+        sums: impl IntoIterator<Item = ListedSum>,
+    ) {
         let wanted = Arc::make_mut(&mut self.wanted);
-        for it in versions {
+        // Empty objects are all equal, so that says nothing.
+        for it in versions.into_iter().filter(|it| it.record.length > 0) {
             wanted
                 .lengths
                 .extend(it.tenant.map(|tenant| (tenant, it.record.length)));
@@ -206,12 +158,10 @@ impl Sought {
                 .push(self.versions.len());
             self.versions.push(it);
         }
-        for entry in entries {
-            if let ListEntry::Sum(listed) = entry {
-                wanted.summed.insert(listed.bucket);
-                self.sum_lengths.insert(listed.sum.len());
-                self.sums.insert(listed);
-            }
+        for listed in sums {
+            wanted.summed.insert(listed.bucket);
+            self.sum_lengths.insert(listed.sum.len());
+            self.sums.insert(listed);
         }
     }
 
@@ -268,37 +218,5 @@ impl Sought {
             .iter()
             .all(|length| own.iter().any(|it| it.len() == *length));
         (knows_all || !listed.is_empty()).then_some(listed)
-    }
-}
-
-impl OpenSearches {
-    pub(super) fn forget_idle(&mut self) {
-        self.0.retain(|(_, used, _)| used.elapsed() < KEPT);
-    }
-
-    fn begin(&mut self) -> u64 {
-        if self.0.len() == MAX_SEARCHES {
-            self.0.pop_front();
-        }
-        let id = u64::from_le_bytes(random());
-        self.0.push_back((id, Instant::now(), Arc::default()));
-        id
-    }
-
-    fn get(&mut self, id: u64) -> Result<&mut Arc<Sought>, MetadataError> {
-        let found = self
-            .0
-            .iter()
-            .position(|it| it.0 == id)
-            .and_then(|at| self.0.remove(at));
-        let lost = || {
-            MetadataError::MembersUnchanged(
-                "the search was interrupted; run the command again".to_owned(),
-            )
-        };
-        Ok(&mut self
-            .0
-            .push_back_mut((id, Instant::now(), found.ok_or_else(lost)?.2))
-            .2)
     }
 }

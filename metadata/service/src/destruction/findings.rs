@@ -51,19 +51,8 @@ impl Destructions {
             .require_level(feature_level::EXACT_ERASURES)
             .await?;
         let malformed = |text: String| Err(MetadataError::Malformed(text));
-        if member
-            .as_ref()
-            .is_some_and(|it| !(1..=1024).contains(&it.len()))
-        {
-            return malformed("the name of a member has 1 to 1024 bytes".to_owned());
-        }
-        let is_filler = |it: String| {
-            it.split('/')
-                .filter(|part| !["", "."].contains(part))
-                .eq([FILLER_NAME])
-        };
-        if member.is_some_and(is_filler) {
-            return malformed(format!("{FILLER_NAME} is what an erased member leaves"));
+        if let Some(Err(why)) = member.as_deref().map(check_member) {
+            return malformed(why);
         }
         if !(1..=MAX_RECORD_VERSIONS).contains(&versions.len()) {
             return Err(TransferRefusal::Inexact.into());
@@ -155,6 +144,18 @@ impl Destructions {
     }
 }
 
+/// The error is for people.
+pub(super) fn check_member(name: &str) -> Result<(), String> {
+    if !(1..=1024).contains(&name.len()) {
+        return Err("the name of a member has 1 to 1024 bytes".to_owned());
+    }
+    let parts = name.split('/').filter(|part| !["", "."].contains(part));
+    match parts.eq([FILLER_NAME]) {
+        true => Err(format!("{FILLER_NAME} is what an erased member leaves")),
+        false => Ok(()),
+    }
+}
+
 /// Whether a key has nothing here, and can be named nevertheless.
 fn is_absent(store: &Store, object: &(BucketId, ObjectKey)) -> Result<bool, StoreError> {
     Ok(
@@ -190,7 +191,13 @@ pub(crate) fn waiting_objects(store: &Store) -> Result<Vec<DestructionTarget>, S
 fn finding(
     store: &Store,
     at: (u64, u32),
-    DestroyedTarget { target, equal, .. }: DestroyedTarget,
+    DestroyedTarget {
+        target,
+        equal,
+        names,
+        has_more_names,
+        ..
+    }: DestroyedTarget,
 ) -> Result<Option<TargetFinding>, StoreError> {
     let (outcome, counts) = match &target {
         DestructionTarget::Record { member, .. } => {
@@ -228,5 +235,7 @@ fn finding(
         remaining_versions: counts.remaining,
         remaining: counts.first_remaining,
         sites: Vec::new(),
+        names,
+        has_more_names,
     }))
 }

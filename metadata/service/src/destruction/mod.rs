@@ -4,9 +4,11 @@ mod copy_keys;
 mod equals;
 mod erasure;
 pub(crate) mod findings;
+pub(crate) mod receipt_names;
 mod recording;
 mod remains;
 pub(crate) mod replacement;
+mod resolver;
 mod rewrites;
 mod sent_copies;
 pub(crate) mod steps;
@@ -15,18 +17,19 @@ pub(crate) mod targets;
 use crate::keys::Keys;
 use crate::objects::Objects;
 use crate::transfers::Transfers;
-use equals::OpenSearches;
 use jobs::Schedule;
 use metadata_audit::Audit;
 use metadata_core::Core;
 use parking_lot::Mutex;
-use std::sync::Arc;
+use resolver::searches::OpenSearches;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use steps::Destruction;
 use targets::CopyRecords;
 
 /// Carries out what two operators have approved.
 pub struct Destructions {
+    this: Weak<Self>,
     core: Arc<Core>,
     audit: Arc<Audit>,
     keys: Arc<Keys>,
@@ -44,7 +47,8 @@ impl Destructions {
         objects: &Arc<Objects>,
         transfers: &Arc<Transfers>,
     ) -> Arc<Self> {
-        let destructions = Arc::new(Self {
+        let destructions = Arc::new_cyclic(|this| Self {
+            this: Weak::clone(this),
             core: Arc::clone(core),
             audit: Arc::clone(audit),
             keys: Arc::clone(keys),

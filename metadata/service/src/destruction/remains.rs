@@ -2,22 +2,28 @@
 
 use super::Destructions;
 use super::equals::{Match, Sought};
+use super::receipt_names::StayingNames;
 use crate::transfers::outgoing_requests::Subject;
+use messages::destruction::DestructionTarget;
 use messages::metadata::{ErasureObstacle, MetadataError};
-use messages::records::{RemainingVersion, TargetOutcome};
+use messages::records::{ELSEWHERE, RemainingVersion, TargetOutcome};
+use messages::resolution::Fate;
 use messages::takedown::{ListEntry, ListedSum, PAGE_BYTES, PAGE_ENTRIES, SumFinding};
 use metadata_core::keyring::targets::{DestroyedTarget, EqualVersions, NamedTargets};
 use metadata_state::command::{DestructionCommand, ListCommand};
 use metadata_state::queries::copies::is_alive;
 use metadata_state::queries::erasure::equals::WalkPosition;
 use metadata_state::queries::erasure::heads_of;
+use metadata_state::queries::erasure::targets::targets_from;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{DESTRUCTIONS, ERASURE_OUTCOMES, LIST_ENTRIES, SiteSecret, TableKey};
+use metadata_state::tables::{
+    BUCKETS, DESTRUCTIONS, ERASED_NAMES, ERASURE_OUTCOMES, LIST_ENTRIES, SiteSecret, TableKey,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use tokio::time::Instant;
 use types::codec;
-use types::id::{BucketId, VersionId};
+use types::{BucketId, BucketName, ObjectKey, VersionId};
 
 /// Most equal versions that a receipt names for one record.
 const MAX_NAMED: usize = 20;
@@ -31,7 +37,14 @@ pub(super) struct Remains {
     /// What the erasures have found themselves.
     counted: BTreeMap<u32, Vec<VersionId>>,
     next: Option<WalkPosition>,
-    pub(super) equal: BTreeMap<u32, EqualVersions>,
+    equal: BTreeMap<u32, EqualVersions>,
+    keys: BTreeSet<(BucketId, ObjectKey)>,
+    names: StayingNames,
+    /// The records for which the erasures have noted names themselves, and the versions that they have told of.
+    with_names: BTreeSet<u32>,
+    named: BTreeSet<VersionId>,
+    /// Of the buckets of sums.
+    bucket_names: BTreeMap<BucketId, BucketName>,
     stored_sums: BTreeSet<ListedSum>,
     not_checked: u64,
 }
@@ -84,11 +97,13 @@ impl Destructions {
                 bytes += match entry {
                     ListEntry::Sum(sum) => codec::encode(part.sums.push_mut(remains.finding(sum))),
                     ListEntry::Record(target) => {
-                        codec::encode(part.targets.push_mut(DestroyedTarget {
+                        let destroyed = part.targets.push_mut(DestroyedTarget {
                             is_complete: true,
-                            equal: remains.equal.get(&left.start).cloned().unwrap_or_default(),
                             ..target.into()
-                        }))
+                        });
+                        self.add_remains((number, left.start), remains, destroyed)
+                            .await?;
+                        codec::encode(destroyed)
                     }
                 }
                 .len();
@@ -109,6 +124,25 @@ impl Destructions {
                 break;
             }
         }
+        Ok(())
+    }
+
+    /// Adds what the search has found for a record, and the names that its erasure has noted.
+    pub(super) async fn add_remains(
+        &self,
+        at: (u64, u32),
+        remains: &Remains,
+        record: &mut DestroyedTarget,
+    ) -> Result<(), MetadataError> {
+        record.equal = remains.equal.get(&at.1).cloned().unwrap_or_default();
+        let mut all = remains.names.of(at.1);
+        if remains.with_names.contains(&at.1) {
+            all = self
+                .core
+                .read(move |store| all.with_erased(store, at))
+                .await?;
+        }
+        (record.names, record.has_more_names) = (all.names, all.has_more);
         Ok(())
     }
 
@@ -135,17 +169,32 @@ impl Destructions {
                 let ((_, index), outcome) = row?;
                 for it in outcome.first_remaining {
                     remains.counted.entry(index).or_default().push(it.version);
+                    remains.named.insert(it.version);
                 }
             }
-            let list = DESTRUCTIONS
-                .get(store, &number)?
-                .and_then(|row| row.list)
-                .unwrap_or_default();
-            Ok((
-                remains,
-                erased,
-                entries_at(store, list.records..list.entries())?,
-            ))
+            for row in ERASED_NAMES.entries(store, &number.bytes()) {
+                let ((_, index, version), _) = row?;
+                remains.with_names.insert(index);
+                remains.named.insert(version);
+            }
+            let mut sums = Vec::new();
+            if let Some(row) = DESTRUCTIONS.get(store, &number)? {
+                for found in targets_from(store, &row, 0) {
+                    let (index, target) = found?;
+                    remains.spell(index, &target);
+                }
+                let list = row.list.unwrap_or_default();
+                for entry in entries_at(store, list.records..list.entries())? {
+                    if let ListEntry::Sum(it) = entry {
+                        sums.push(it);
+                    }
+                }
+            }
+            for bucket in BTreeSet::from_iter(sums.iter().filter_map(|it| it.bucket)) {
+                let name = BUCKETS.get(store, &bucket)?.map(|row| row.bucket.name);
+                remains.bucket_names.extend(name.map(|name| (bucket, name)));
+            }
+            Ok((remains, erased, sums))
         };
         let (mut remains, mut erased, sums) = self.core.read(read).await?;
         for it in &mut erased {
@@ -182,15 +231,34 @@ impl Destructions {
 }
 
 impl Remains {
-    fn note(
-        &mut self,
-        Match {
-            object,
-            records,
-            sums,
-        }: Match,
-    ) {
-        let (bucket, version) = (object.bucket, object.head.version);
+    fn spell(&mut self, index: u32, target: &DestructionTarget) {
+        if let Some((key, _)) = target.record() {
+            self.keys.insert((target.bucket(), key.clone()));
+            self.sought.spell(target.bucket(), key, index);
+            if target.versions() == [ELSEWHERE] {
+                self.sought.spell_folder(target.bucket(), key, index);
+            }
+        }
+    }
+
+    fn note(&mut self, found: Match) {
+        let (bucket, version) = (found.object.bucket, found.object.head.version);
+        // A record's own key has later writes, and rewritten shards.
+        let is_listed = self.keys.contains(&(bucket, found.object.key.clone()));
+        match (self.named.contains(&version), found.records.is_empty()) {
+            (false, false) => self
+                .names
+                .note(&found, found.fate(), found.records.iter().copied()),
+            (false, true) if !is_listed => {
+                self.names.note(
+                    &found,
+                    Fate::Similar,
+                    found.object.spelled_like.iter().copied(),
+                );
+            }
+            _ => {}
+        }
+        let Match { records, sums, .. } = found;
         for index in records {
             if self
                 .counted
@@ -228,7 +296,15 @@ impl Remains {
                 .next()
                 .map_or(TargetOutcome::NotFound, |_| TargetOutcome::Erased)
         };
-        SumFinding { target, outcome }
+        let name = target
+            .bucket
+            .and_then(|it| self.bucket_names.get(&it))
+            .cloned();
+        SumFinding {
+            target,
+            outcome,
+            name,
+        }
     }
 }
 

@@ -29,7 +29,7 @@ use metadata_state::command::{
     ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep, ListCommand,
 };
 use metadata_state::queries::datasets::{find_dataset, keeps_any};
-use metadata_state::queries::erasure::queue::stale_rows;
+use metadata_state::queries::erasure::queue::{stale_names, stale_rows};
 use metadata_state::queries::erasure::targets::has_stale_list;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::ring_seals::{
@@ -55,7 +55,7 @@ const SWEEPING: &str = "the rows of deleted buckets and data set versions are be
 /// What is due.
 enum DestructionStep {
     Wait(&'static str),
-    /// A cancelled erasure has left rows with names.
+    /// An erasure has left rows with names.
     ForgetQueue,
     ForgetList,
     Delete {
@@ -308,7 +308,7 @@ impl Destructions {
 }
 
 fn due_step(store: &Store) -> Result<Option<DestructionStep>, StoreError> {
-    if !stale_rows(store)?.is_empty() {
+    if !stale_rows(store)?.is_empty() || !stale_names(store)?.is_empty() {
         return Ok(Some(DestructionStep::ForgetQueue));
     }
     if has_stale_list(store)? {

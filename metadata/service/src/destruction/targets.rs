@@ -120,7 +120,6 @@ impl Destructions {
             {
                 return Ok(());
             }
-            let equal = state.remains.equal.get(&at.1).filter(|_| is_exact).cloned();
             let search = match state.copies.take().filter(|(of, _)| *of == at) {
                 Some((_, search)) => search,
                 // An erasure has followed the copies itself.
@@ -136,13 +135,15 @@ impl Destructions {
             let most = copies.len().max(search.sent_buckets.len());
             let is_complete = is_searchable && most <= MAX_HOLDERS;
             copies.truncate(MAX_HOLDERS);
-            let destroyed = DestroyedTarget {
-                target,
+            let mut destroyed = DestroyedTarget {
                 copies,
                 is_complete,
-                equal: equal.unwrap_or_default(),
                 sent: search.sent_buckets.into_iter().take(MAX_HOLDERS).collect(),
+                ..target.into()
             };
+            if is_exact {
+                self.add_remains(at, &state.remains, &mut destroyed).await?;
+            }
             self.core.note_level().await?;
             let seal = DestructionCommand::SealTarget {
                 number: at.0,

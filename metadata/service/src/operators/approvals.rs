@@ -109,10 +109,11 @@ impl CallingOperator {
 fn read_rule(store: &Store) -> Result<KeyRule, StoreError> {
     let now_ms = cluster_time_ms(store)?;
     let mut requests = Vec::new();
-    for row in APPROVALS.scan(store, &[]) {
-        let (_, row) = row?;
+    for row in APPROVALS.entries(store, &[]) {
+        let (number, row) = row?;
         if !row.used && now_ms < row.expires_ms {
             requests.push(ApprovalRequest {
+                number,
                 subject: row.subject,
                 requested_by: row.requested_by,
                 approved_by: row.approved_by,

@@ -2,18 +2,18 @@
 
 use super::CallingOperator;
 use crate::destruction::findings::waiting_objects;
+use crate::destruction::receipt_names::keep_within;
 use crate::keys::reseal_walk::resealing_walks;
 use crate::ring_keys::metadata_nodes;
 use crate::side_by_side::side_by_side;
-use messages::copies::{
-    CopiedObject, CopyHolder, CopyPage, CopyPosition, EqualPage, KeySearch, UNKNOWN_COPIES,
-};
+use messages::copies::{CopyHolder, CopyPage, CopyPosition, UNKNOWN_COPIES};
 use messages::destruction::{
     DeletionPlan, Destruction, DestructionReceipt, DestructionRequest, DestructionStage,
     DestructionTarget, PlanPosition,
 };
 use messages::metadata::MetadataError;
 use messages::records::{RecordVersion, TargetOutcome};
+use messages::resolution::{ResolveStep, ResolvedPage};
 use messages::takedown::{ListEntry, ListSummary};
 use metadata_core::errors::unexpected_reply;
 use metadata_core::keyring::targets::{DestroyedTarget, NamedTargets};
@@ -21,10 +21,10 @@ use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::{DestructionCommand, ListCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::copies::CopySearch;
+use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::targets::next_target;
 use metadata_state::queries::ring_seals::{old_accounts, old_bucket_keys, old_named_keys};
 use metadata_state::queries::time::cluster_time_ms;
-use metadata_state::queries::{deletion_plan, erasure};
 use metadata_state::reply::{Reply, TransferRefusal};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{DESTRUCTIONS, DestructionRow, ERASURE_OUTCOMES, RING_KEY, TableKey};
@@ -40,6 +40,8 @@ const COUNTING: Duration = Duration::from_millis(500);
 
 /// A receipt names no further remaining versions, so that it fits into one response.
 const MAX_REMAINING: usize = 50_000;
+/// The same for the encoded names of copies, and of what stays.
+const MAX_NAME_BYTES: usize = 24 << 20;
 
 messages::destruction_calls!(answered by CallingOperator);
 
@@ -186,33 +188,13 @@ impl CallingOperator {
             .await?;
         Ok(CopyPage {
             buckets: search.found(),
-            objects: search.objects.iter().map(|(object, _)| *object).collect(),
-            versions: search.objects.iter().copied().collect(),
             sent: search.sent_buckets.iter().copied().collect(),
             next: (!search.is_done()).then(|| CopyPosition(codec::encode(&search).into())),
         })
     }
 
-    async fn find_equal(
-        &self,
-        entries: Vec<ListEntry>,
-        from: Option<CopyPosition>,
-    ) -> Result<EqualPage, MetadataError> {
-        self.server()
-            .destructions
-            .find_equal(entries, from, Instant::now() + COUNTING)
-            .await
-    }
-
-    async fn name_copy(
-        &self,
-        copy: CopiedObject,
-        like: ObjectKey,
-        from: Option<ObjectKey>,
-    ) -> Result<KeySearch, MetadataError> {
-        self.server()
-            .read(move |store| erasure::name_copy(store, copy, &like, from))
-            .await
+    async fn resolve_takedown(&self, step: ResolveStep) -> Result<ResolvedPage, MetadataError> {
+        self.server().destructions.resolve_takedown(step).await
     }
 
     async fn record_versions(
@@ -327,6 +309,10 @@ impl CallingOperator {
                 finding.remaining.truncate(room);
                 room -= finding.remaining.len();
             }
+        }
+        let mut room = MAX_NAME_BYTES;
+        for finding in &mut findings {
+            finding.has_more_names |= keep_within(&mut finding.names, &mut room);
         }
         // Earlier builds call each of these destroyed.
         targets.retain(|target| {

@@ -11,7 +11,7 @@ use metadata_state::queries::lag::lags;
 use metadata_state::reply::Reply;
 use metadata_state::store::StoreError;
 use metadata_state::tables::{
-    EXPORT_APPROVALS, EXPORTS, ExportRow, RECEIVED, ReceivedRow, SITES, SiteSecret,
+    BUCKETS, EXPORT_APPROVALS, EXPORTS, ExportRow, RECEIVED, ReceivedRow, SITES, SiteSecret,
 };
 use seal::recovery::{RecoveryKey, seal_transfer_key};
 use std::collections::{BTreeMap, BTreeSet};
@@ -149,15 +149,16 @@ impl Transfers {
                     let ReceivedRow { site, mirror, .. } = row?.1;
                     senders.extend(is_named(mirror).then_some(site));
                 }
-                let exports =
-                    exports
-                        .into_iter()
-                        .map(|((site, bucket), transfers)| OutstandingExports {
-                            site,
-                            bucket,
-                            transfers,
-                        });
-                Ok((exports.collect(), senders.into_iter().collect()))
+                let mut outstanding = Vec::new();
+                for ((site, bucket), transfers) in exports {
+                    outstanding.push(OutstandingExports {
+                        site,
+                        bucket,
+                        transfers,
+                        name: BUCKETS.get(store, &bucket)?.map(|row| row.bucket.name),
+                    });
+                }
+                Ok((outstanding, senders.into_iter().collect()))
             })
             .await
     }

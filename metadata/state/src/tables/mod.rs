@@ -407,6 +407,9 @@ pub const CARRY_OVERS: Table<BucketId, u64> = Table::new(0x8b, "carry-overs");
 pub const ERASURE_QUEUE: Table<QueueKey, QueuedRow> = Table::new(0x8c, "erasure queue");
 /// By the number of the destruction, and the record's place there.
 pub const ERASURE_OUTCOMES: Table<(u64, u32), OutcomeRow> = Table::new(0x8d, "erasure outcomes");
+/// The copies that the erasure of a record has taken, and the versions that it has left, until its target is sealed with them.
+pub const ERASED_NAMES: Table<(u64, u32, VersionId), messages::resolution::ResolvedName> =
+    Table::new(0x9f, "erased names");
 /// A gateway may still be copying one of these. Its commit is refused.
 pub const ERASED_VERSIONS: Table<VersionId, ()> = Table::new(0x8e, "erased versions");
 /// What keeps erased records from coming back.

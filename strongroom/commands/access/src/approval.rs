@@ -3,7 +3,7 @@
 
 use super::user::user_name;
 use anyhow::{Context, Result, ensure};
-use bucket_commands::destroy::begin_command;
+use bucket_commands::destroy::requests;
 use clap::Subcommand;
 use cli::client::cluster::Cluster;
 use cli::client::label_names::{LabelArg, names_at};
@@ -101,7 +101,7 @@ async fn approve(servers: &RemoteMetadata, subject: &ApprovalSubject) -> Result<
 }
 
 /// The command that both operators run.
-fn command_for(subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
+fn command_for(number: u64, subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
     match subject {
         ApprovalSubject::AddKey { user, label } => {
             let label = names.text(label);
@@ -109,11 +109,10 @@ fn command_for(subject: &ApprovalSubject, names: &LabelCatalogue) -> String {
         }
         ApprovalSubject::OneOperator => "strongroom key rule --operators 1".to_owned(),
         ApprovalSubject::NameLabels { .. } => "strongroom label load FILE".to_owned(),
-        ApprovalSubject::Destroy { after_ms, targets } => begin_command(*after_ms, targets),
-        ApprovalSubject::EraseList { after_ms, list } => format!(
-            "{} --erase-list FILE  # or --follow BUCKET; {list}",
-            begin_command(*after_ms, &[])
-        ),
+        ApprovalSubject::Destroy { .. } | ApprovalSubject::EraseList { .. } => {
+            let (_, what) = requests::terms(subject).unwrap_or_default();
+            format!("{}  # {what}", requests::approve_command(number))
+        }
         ApprovalSubject::Relabel { bucket, label } => {
             let (label, id) = (names.text(label), bucket.get());
             format!("strongroom bucket relabel BUCKET \"{label}\" --id {id}")
@@ -177,7 +176,7 @@ fn row(request: &ApprovalRequest, names: &LabelCatalogue) -> Vec<String> {
     vec![
         by,
         readable_duration(request.expires_in_ms),
-        command_for(&request.subject, names),
+        command_for(request.number, &request.subject, names),
     ]
 }
 
@@ -239,7 +238,7 @@ mod tests {
         assert!(
             refusal.contains(&format!(
                 "`{}`",
-                command_for(&subject, &LabelCatalogue::default())
+                command_for(1, &subject, &LabelCatalogue::default())
             )),
             "{refusal}"
         );
@@ -249,6 +248,7 @@ mod tests {
     #[test]
     fn requests_are_shown() {
         let asked = ApprovalRequest {
+            number: 1,
             subject: ApprovalSubject::OneOperator,
             requested_by: 1,
             approved_by: None,

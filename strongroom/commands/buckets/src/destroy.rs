@@ -1,34 +1,35 @@
-//! `strongroom destroy`: destroys what was deleted, for good. Two operators run the same command.
+//! `strongroom destroy`: destroys what was deleted, for good. One operator asks for it, and another one approves it.
 
 mod copies;
-mod list;
 pub mod list_file;
+pub mod order;
 mod plans;
 mod receipt;
+mod receipt_names;
 pub mod records;
+pub mod requests;
+pub mod resolution;
 mod targets;
-mod versions;
 
-use crate::whereabouts::equals_of;
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use cli::output::display::{date, table};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
-use host::duration::{exact_duration, parse_duration, readable_duration};
+use host::duration::{parse_duration, readable_duration};
 use host::stdout::write_line;
-use messages::destruction::{Destruction, DestructionRequest, DestructionStage, DestructionTarget};
+use messages::destruction::{Destruction, DestructionStage, DestructionTarget};
 use messages::metadata::MetadataError;
 use messages::records::TargetOutcome;
 use messages::{Destructions, Recovery};
-use plans::DeletionPlans;
+use order::Order;
 use serde_json::json;
 use std::path::PathBuf;
 use targets::Selection;
 use types::NodeId;
-use versions::ChosenVersions;
 
 pub use targets::begin_command;
+pub(crate) use targets::line_of;
 
 const NO_RESTORE: &str = "afterwards no restore brings back anything that was deleted before the destruction \
     began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys";
@@ -45,7 +46,7 @@ pub struct Options {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Destroy everything that is deleted when the waiting time ends; two operators run the same
+    /// Destroy everything that is deleted when the waiting time ends; a second operator approves it
     ///
     /// Deleted objects, buckets and data set versions are then out of reach even for somebody who has all disks, logs and
     /// backups from before. Earlier backups of the metadata no longer open; a new one is written first. What you name here
@@ -59,11 +60,19 @@ enum Action {
         after: u64,
         #[command(flatten)]
         selection: Box<Selection>,
-        /// Only show what would be deleted first, what is locked, and where copies stay
+        /// Only show what would go, and what would stay
         #[arg(long)]
         dry_run: bool,
     },
-    /// Show all destructions, and how far they are
+    /// Approve another operator's request, with its reason and its waiting time
+    Approve {
+        /// Its number, as `destroy status` shows it
+        request: u64,
+        /// Only show what would go, and what would stay
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Show the requests that wait, and how far each destruction is
     Status,
     /// Cancel a destruction during its waiting time
     Cancel {
@@ -87,7 +96,10 @@ enum Action {
 
 pub fn run(options: Options) -> Result<()> {
     let cluster = &options.cluster;
-    if matches!(options.action, Action::Begin { .. }) {
+    if matches!(
+        options.action,
+        Action::Begin { .. } | Action::Approve { .. }
+    ) {
         announce_new_key(cluster)?;
     }
     match options.action {
@@ -96,28 +108,37 @@ pub fn run(options: Options) -> Result<()> {
             after,
             selection,
             dry_run,
-        } if selection.is_list() => {
-            begin_list(cluster, (!dry_run).then_some(&reason), after, &selection)
-        }
-        Action::Begin {
-            after,
-            selection,
-            dry_run: true,
-            ..
-        } => show_plan(cluster, after, &selection),
-        Action::Begin {
-            reason,
-            after,
-            selection,
-            ..
-        } => begin(cluster, &reason, after, &selection),
-        Action::Status => {
-            let all = all(cluster)?;
-            match cluster.json {
-                true => write_json(&all),
-                false if all.is_empty() => write_line("there are no destructions"),
-                false => write_line(&table(&rows(&all))),
+        } => {
+            let attempt = || {
+                show(
+                    cluster,
+                    &Order::of(cluster, &reason, after, &selection)?,
+                    dry_run,
+                )
+            };
+            match attempt() {
+                // An earlier state of the bucket may have ended meanwhile, with one of the chosen versions.
+                Err(error) if matches!(error.downcast_ref(), Some(MetadataError::Malformed(_))) => {
+                    attempt()
+                }
+                done => done,
             }
+        }
+        Action::Approve { request, dry_run } => {
+            show(cluster, &Order::waiting(cluster, request)?, dry_run)
+        }
+        Action::Status if cluster.json => write_json(&all(cluster)?),
+        Action::Status => {
+            let waiting = requests::waiting(cluster)?;
+            if !waiting.is_empty() {
+                let mut rows = vec![requests::HEADINGS.map(str::to_owned).to_vec()];
+                rows.extend(waiting.iter().map(requests::row));
+                write_line(&format!(
+                    "{}\nAnother operator looks at a request with `strongroom destroy approve REQUEST --dry-run`.\n",
+                    table(&rows)
+                ))?;
+            }
+            write_line(&progress(cluster)?)
         }
         Action::Cancel { number } => {
             cluster.ask(async |servers: &RemoteMetadata| {
@@ -168,147 +189,40 @@ fn all(cluster: &Cluster) -> Result<Vec<Destruction>> {
     })
 }
 
-/// Counts what goes first, and warns of what stays.
-fn plans(
-    cluster: &Cluster,
-    after_ms: u64,
-    targets: &[DestructionTarget],
-    chosen: &ChosenVersions,
-) -> Result<DeletionPlans> {
-    let plans = plans::count(cluster, &chosen.with_copies(targets), after_ms)?;
-    for warning in plans.warnings(targets) {
-        eprintln!("strongroom: {warning}");
-    }
-    Ok(plans)
+/// How far each destruction is.
+pub fn progress(cluster: &Cluster) -> Result<String> {
+    Ok(match &all(cluster)?[..] {
+        [] => "there are no destructions".to_owned(),
+        all => table(&rows(all)),
+    })
 }
 
-fn show_plan(cluster: &Cluster, after_ms: u64, selection: &Selection) -> Result<()> {
-    let (targets, chosen) = selection.find(cluster)?;
-    let plans = plans(cluster, after_ms, &targets, &chosen)?;
-    let copies = copies::find(cluster, &chosen.with_copies(&targets))?;
-    if targets.iter().any(DestructionTarget::is_record) {
-        let known = chosen.with_copies(&targets);
-        let equals =
-            async |servers: &RemoteMetadata| equals_of(servers, &targets, &known, None).await;
-        for equal in cluster.ask(equals)? {
-            let version = equal.versions()[0];
-            eprintln!(
-                "strongroom: {equal} has the same bytes in its version {version}. Unless you name it too, it stays, and the receipt calls it outstanding"
-            );
-        }
-        eprintln!("strongroom: {MENTIONS_STAY}");
+/// Approves an order, unless it is a dry run.
+fn show(cluster: &Cluster, order: &Order, is_dry_run: bool) -> Result<()> {
+    let mut parts = Vec::new();
+    if order.has_records() {
+        parts.push(order.resolution.to_text());
     }
-    eprintln!("strongroom: {NO_RESTORE}");
-    match cluster.json {
-        true => {
-            let mut shown = plans.to_json();
-            copies.add_to(&mut shown);
-            write_json(&shown)?;
+    parts.push(order.terms());
+    let (json, check) = if is_dry_run || order.resolution.check().is_err() && !cluster.json {
+        let rehearsal = order.rehearse(cluster, true)?;
+        if order.has_records() {
+            eprintln!("strongroom: {MENTIONS_STAY}");
         }
-        false if plans.is_empty() => write_line("nothing is deleted first")?,
-        false => {
-            let (plans, copies) = (plans.to_text(), copies.to_text());
-            write_line(&format!("{plans}\n\n{}{copies}", chosen.to_text()))?;
-        }
-    }
-    plans.check(&targets)
-}
-
-fn begin(cluster: &Cluster, reason: &str, after_ms: u64, selection: &Selection) -> Result<()> {
-    let mut may_choose_again = true;
-    loop {
-        let (targets, chosen) = selection.find(cluster)?;
-        plans(cluster, after_ms, &targets, &chosen)?.check(&targets)?;
-        let asked = cluster.ask(async |servers: &RemoteMetadata| {
-            match servers
-                .destroy(reason.to_owned(), after_ms, targets.clone())
-                .await
-            {
-                // An earlier state of the bucket may have ended meanwhile, with one of the chosen versions.
-                Err(MetadataError::Malformed(_)) if may_choose_again => Ok(None),
-                asked => asked.map(Some).context("asking for a destruction"),
-            }
-        })?;
-        match asked {
-            Some(asked) => return show_request(cluster, &asked, after_ms, &targets, &chosen),
-            None => may_choose_again = false,
-        }
-    }
-}
-
-/// Without a reason, it is a dry run.
-fn begin_list(
-    cluster: &Cluster,
-    reason: Option<&String>,
-    after_ms: u64,
-    selection: &Selection,
-) -> Result<()> {
-    let mut list = cluster.ask(async |servers: &RemoteMetadata| selection.list(servers).await)?;
-    let Some(reason) = reason else {
-        cluster.ask(async |servers: &RemoteMetadata| list.rehearse(servers, after_ms).await)?;
-        eprintln!("strongroom: {MENTIONS_STAY}\nstrongroom: {NO_RESTORE}");
-        match cluster.json {
-            true => write_json(&list.to_json())?,
-            false => write_line(&list.to_text())?,
-        }
-        return list.check();
+        eprintln!("strongroom: {NO_RESTORE}");
+        parts.insert(0, rehearsal.plans);
+        (rehearsal.json, rehearsal.check)
+    } else {
+        let approval = order.approve(cluster)?;
+        parts.push(approval.text);
+        (approval.json, Ok(()))
     };
-    list.check()?;
-    let shown = list.to_text() + "\n\n";
-    match cluster.ask(async |servers: &RemoteMetadata| list.ask(servers, reason, after_ms).await)? {
-        DestructionRequest::Approved => show_approval(cluster, after_ms, &shown),
-        DestructionRequest::Waiting { .. } if cluster.json => {
-            write_json(&json!({ "waiting": true, "list": list.summary }))
-        }
-        DestructionRequest::Waiting { .. } => write_line(&format!(
-            "{shown}Both operators approve this digest, with the same waiting time. If both get this message, compare those two.\nnothing is destroyed yet. Another operator runs the same command within a day"
-        )),
-    }
-}
-
-fn show_request(
-    cluster: &Cluster,
-    asked: &DestructionRequest,
-    after_ms: u64,
-    targets: &[DestructionTarget],
-    chosen: &ChosenVersions,
-) -> Result<()> {
-    if let DestructionRequest::Waiting { .. } = asked {
-        let command = begin_command(after_ms, targets);
-        let changed = match targets.iter().any(DestructionTarget::is_record) {
-            true => {
-                "Both operators approve exactly these object versions. If the other one has asked already, they were others.\n"
-            }
-            false => {
-                "If the other operator has asked already, the reason, the time or what is named was different.\n"
-            }
-        };
-        return match cluster.json {
-            true => write_json(&json!({ "waiting": true, "command": command })),
-            false => write_line(&format!(
-                "{}{changed}nothing is destroyed yet. Another operator runs the same within a day: {command}",
-                chosen.to_text()
-            )),
-        };
-    }
-    show_approval(cluster, after_ms, &chosen.to_text())
-}
-
-fn show_approval(cluster: &Cluster, after_ms: u64, shown: &str) -> Result<()> {
-    let number = all(cluster)?.last().map(|last| last.number);
-    let number = number.context("the destruction is gone")?;
-    let numbering =
-        "Destructions and requests for approval are numbered together, so their numbers have gaps.";
+    parts.retain(|it| !it.is_empty());
     match cluster.json {
-        true => write_json(&json!({ "waiting": false, "number": number })),
-        false if after_ms == 0 => write_line(&format!(
-            "{shown}destruction {number} begins now. Follow it with: strongroom destroy status\n{numbering}",
-        )),
-        false => write_line(&format!(
-            "{shown}destruction {number} begins in {}. Until then: strongroom destroy cancel {number}\n{numbering}",
-            exact_duration(after_ms)
-        )),
+        true => write_json(&json)?,
+        false => write_line(&parts.join("\n\n"))?,
     }
+    check
 }
 
 fn rows(all: &[Destruction]) -> Vec<Vec<String>> {

@@ -76,6 +76,7 @@ enum Call {
     Match {
         bucket: BucketName,
         list: DroppedFile,
+        with_related: bool,
     },
     Authority {},
     Verify {
@@ -152,7 +153,11 @@ impl Desk {
             Call::Share { bucket, share } => shares::add(&bucket, &share)?,
             Call::Unshare { bucket, share } => shares::remove(&bucket, &share)?,
             Call::Readers { bucket, days } => readers::report(&bucket, days)?,
-            Call::Match { bucket, list } => takedown::matches(&bucket, &list)?,
+            Call::Match {
+                bucket,
+                list,
+                with_related,
+            } => takedown::preview(&bucket, &list, with_related)?,
             Call::Authority {} => match &self.cluster {
                 Some(cluster) => json!(cluster.connection_file()?.ca),
                 None => json!(s3()?.endpoint().authorities().first()),

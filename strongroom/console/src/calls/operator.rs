@@ -1,10 +1,12 @@
 //! The calls that take an operator's certificate. They cross labels.
 
 use super::in_process::{DroppedFile, text};
-use anyhow::{Result, ensure};
-use bucket_commands::destroy;
+use anyhow::{Result, anyhow, ensure};
+use bucket_commands::destroy::order::Order;
+use bucket_commands::destroy::{self, list_file, requests};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
+use host::duration::parse_duration;
 use messages::{AccountService, Destructions};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -13,13 +15,13 @@ use serde_json::{Value, json};
 #[serde(rename_all = "snake_case")]
 pub(super) enum Call {
     Roles {},
-    Rehearse(Order),
-    /// With all names.
-    RehearseInFull(Order),
+    Rehearse(Asked),
     Approve {
-        order: Order,
-        rehearsed: String,
+        order: Asked,
+        /// That of the dry run.
+        fingerprint: String,
     },
+    Requests {},
     Destructions {},
     Receipt {
         number: u64,
@@ -30,55 +32,77 @@ pub(super) enum Call {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Order {
-    list: DroppedFile,
-    /// Empty: each line names its bucket.
-    within: String,
-    reason: String,
-    after: String,
+#[serde(rename_all = "snake_case")]
+pub(super) enum Asked {
+    List {
+        list: DroppedFile,
+        /// Empty: each line names its bucket.
+        within: String,
+        reason: String,
+        after: String,
+        with_related: bool,
+    },
+    /// Another operator's.
+    Request(u64),
 }
 
 impl Call {
     pub(super) fn run(self, cluster: &Cluster) -> Result<Value> {
-        let file = &format!("--cluster={}", cluster.file().display());
-        Ok(Value::from(match self {
-            Self::Roles {} => {
-                return cluster
-                    .ask(async |servers: &RemoteMetadata| Ok(json!(servers.roles(None).await?)));
+        Ok(match self {
+            Self::Roles {} => cluster
+                .ask(async |servers: &RemoteMetadata| Ok(json!(servers.roles(None).await?)))?,
+            Self::Rehearse(asked) => {
+                let order = asked.order(cluster)?;
+                let (rehearsal, mut page) =
+                    (order.rehearse(cluster, true)?, order.resolution.to_page());
+                page["plans"] = rehearsal.plans.into();
+                page["refusal"] = json!(rehearsal.check.err().map(|it| format!("{it:#}")));
+                (page["terms"], page["fingerprint"]) =
+                    (order.terms().into(), order.fingerprint().into());
+                page
             }
-            Self::Rehearse(order) => order.begin(&[file, "--dry-run"])?,
-            Self::RehearseInFull(order) => order.begin(&[file, "--dry-run", "--json"])?,
-            Self::Approve { order, rehearsed } => {
-                // The last line has the digest of the object versions.
-                let now = order.begin(&[file, "--dry-run"])?;
+            Self::Approve { order, fingerprint } => {
+                let order = order.order(cluster)?;
                 ensure!(
-                    now.lines().last() == rehearsed.lines().last(),
+                    order.fingerprint() == fingerprint,
                     "the objects have changed since the dry run; run it again"
                 );
-                order.begin(&[file])?
+                order.approve(cluster)?.text.into()
             }
-            Self::Destructions {} => text(destroy::run, &["status", file])?,
+            Self::Requests {} => requests::waiting(cluster)?
+                .iter()
+                .map(requests::row)
+                .collect(),
+            Self::Destructions {} => destroy::progress(cluster)?.into(),
             Self::Receipt { number } => cluster.ask(async |servers: &RemoteMetadata| {
-                Ok(servers.destruction_receipt(number).await?)
+                Ok(servers.destruction_receipt(number).await?.into())
             })?,
-            Self::Where { object } => text(dataset::run, &["where", file, "--", &object])?,
-        }))
+            Self::Where { object } => {
+                let file = format!("--cluster={}", cluster.file().display());
+                text(dataset::run, &["where", &file, "--", &object])?.into()
+            }
+        })
     }
 }
 
-impl Order {
-    fn begin(&self, more: &[&str]) -> Result<String> {
-        let options = [
-            ("in", &self.within),
-            ("reason", &self.reason),
-            ("after", &self.after),
-        ];
-        let given = options.iter().filter(|it| !it.1.is_empty());
-        let given = Vec::from_iter(given.map(|(name, value)| format!("--{name}={value}")));
-        self.list.with_path(|path| {
-            let mut words = [&["begin", "--erase-list", path], more].concat();
-            words.extend(given.iter().map(String::as_str));
-            text(destroy::run, &words)
-        })
+impl Asked {
+    fn order(self, cluster: &Cluster) -> Result<Order> {
+        match self {
+            Self::Request(number) => Order::waiting(cluster, number),
+            Self::List {
+                list,
+                within,
+                reason,
+                after,
+                with_related,
+            } => {
+                let after_ms =
+                    parse_duration(&after).map_err(|error| anyhow!("the waiting time: {error}"))?;
+                let within = Some(within.trim()).filter(|it| !it.is_empty());
+                let within = within.map(list_file::named_bucket).transpose()?;
+                let lines = list_file::read(&list.bytes()?[..], within.as_ref())?;
+                Order::of_list(cluster, &reason, after_ms, &lines, with_related)
+            }
+        }
     }
 }

@@ -15,6 +15,7 @@ use messages::metadata::{
     MetadataError, MirrorChange, MirrorStage, Session, SetBucketSetting, SetBucketTags, SetTags,
     SetVersioning, Tags, Versioning, WantedExport, WriteCondition,
 };
+use messages::resolution::{Purpose, ResolveStep};
 use messages::usage::{QuotaChange, QuotaCheck, QuotaHolder};
 use messages::{AccountService, AdminService, LabelNames, MetadataService, UsageService};
 use rpc::AddressResolver;
@@ -221,6 +222,11 @@ async fn all_about(
         since: None,
     };
     let (settling, complete) = (MirrorStage::Settling { after: None }, MirrorStage::Complete);
+    let begin = ResolveStep::Begin(Purpose::Select {
+        after_ms: 0,
+        with_related: false,
+    });
+    let preview = remote.preview_takedown(bucket, Label::default(), Vec::new(), begin);
     let removal = remote.change_mirror(bucket, key.clone(), 1, MirrorChange::Remove);
     let quota = remote.set_quota(QuotaHolder::Bucket(bucket), QuotaChange::default());
     vec![
@@ -254,6 +260,7 @@ async fn all_about(
         told(remote.next_rewrite(bucket, key.clone(), None).await),
         told(remote.waiting_shards(bucket).await),
         told(remote.erasure_count(bucket).await),
+        told(preview.await),
         told(remote.key_histories(bucket, Vec::new()).await),
         told(remote.exchange_letters(bucket, Vec::new()).await),
         told(remote.leave_out(bucket, 1, Vec::new()).await),

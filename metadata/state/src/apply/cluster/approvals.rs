@@ -182,9 +182,27 @@ pub(in crate::apply) fn both(
     by: u64,
     subject: &ApprovalSubject,
 ) -> Result<[u64; 2], StoreError> {
-    let mut requests = all(rows)?.into_iter();
-    let last = requests.rfind(|(_, row)| row.subject == *subject && row.approved_by == Some(by));
-    Ok([last.map_or(by, |(_, row)| row.requested_by), by])
+    let request = just_approved(rows, by, subject)?;
+    Ok([request.map_or(by, |row| row.requested_by), by])
+}
+
+/// The reason that the first of them has given.
+pub(in crate::apply) fn first_reason(
+    rows: &impl Rows,
+    by: u64,
+    subject: &ApprovalSubject,
+) -> Result<Option<String>, StoreError> {
+    let request = just_approved(rows, by, subject)?;
+    Ok(request.map(|row| row.reason).filter(|it| !it.is_empty()))
+}
+
+fn just_approved(
+    rows: &impl Rows,
+    by: u64,
+    subject: &ApprovalSubject,
+) -> Result<Option<ApprovalRow>, StoreError> {
+    let mut requests = all(rows)?.into_iter().map(|(_, row)| row);
+    Ok(requests.rfind(|row| row.subject == *subject && row.approved_by == Some(by)))
 }
 
 /// Uses up the approval of a key that is about to be created, if the key needs one.

@@ -127,8 +127,12 @@ pub(super) fn ask(
     if let Some(waits) = approvals::decide(txn, by, &subject, reason)? {
         return Ok(waits);
     }
+    let reason = match feature_level::of_cluster(txn)? >= feature_level::NAMED_TAKEDOWNS {
+        true => approvals::first_reason(txn, by, &subject)?.unwrap_or_else(|| reason.to_owned()),
+        false => reason.to_owned(),
+    };
     let row = DestructionRow {
-        reason: reason.to_owned(),
+        reason,
         operators: approvals::both(txn, by, &subject)?,
         approved: wall,
         begins_ms: cluster_time_ms(txn)?.saturating_add(after_ms),

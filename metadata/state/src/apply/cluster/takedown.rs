@@ -7,6 +7,7 @@
 //! Invariant: the digest that operators approve is computed here from the stored entries, and no entry changes while a
 //! destruction is open.
 
+use super::approvals::APPROVAL_MS;
 use super::destruction;
 use crate::apply::ApplyResult;
 use crate::apply::level_checks::require_cluster_level;
@@ -22,7 +23,7 @@ use messages::metadata::WallTime;
 use messages::records::MAX_RECORD_VERSIONS;
 use messages::takedown::{ListEntry, ListSummary, ListedSum, MAX_LIST_BYTES, PAGE_ENTRIES};
 
-/// How long a list waits for its next page or its approval. Each operator sends it anew.
+/// How long a list waits for its next page, or for its request.
 const KEPT_MS: u64 = 3_600_000;
 
 pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ListCommand) -> ApplyResult {
@@ -35,8 +36,12 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ListCommand) ->
             after_ms,
             list,
         } => {
-            if LIST.get(txn, &())?.is_none_or(|row| row.summary != *list) {
-                return Err(TransferRefusal::OtherList.into());
+            let row = LIST.get(txn, &())?.filter(|row| row.summary == *list);
+            let row = row.ok_or(TransferRefusal::OtherList)?;
+            if feature_level::of_cluster(txn)? >= feature_level::NAMED_TAKEDOWNS {
+                // The second operator approves the stored list.
+                let expires_ms = cluster_time_ms(txn)?.saturating_add(APPROVAL_MS);
+                LIST.put(txn, &(), &ListRow { expires_ms, ..row });
             }
             return destruction::ask(txn, wall, (*by, reason), *after_ms, &[], Some(list));
         }

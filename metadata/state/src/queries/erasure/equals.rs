@@ -1,11 +1,13 @@
-//! Walks through buckets, for the object versions that are as long as a record, or may have a listed sum.
+//! Walks through buckets, for the object versions that are as long as a record, may have a listed sum, or are spelled like a
+//! record.
 
 use super::{heads_after, heads_of};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{BUCKETS, COPIES, HashedObject, HeadRow, TableKey};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use types::TenantId;
+use types::folded_name::fold;
 use types::id::{BucketId, VersionId};
 use types::name::{BucketName, ObjectKey};
 
@@ -17,11 +19,42 @@ pub struct Wanted {
     pub lengths: BTreeSet<(TenantId, u64)>,
     /// The buckets in which sums are searched. `None` stands for all.
     pub summed: BTreeSet<Option<BucketId>>,
+    /// The places of records, by bucket and folded key. That of a folder ends in `/`.
+    pub spellings: BTreeMap<BucketId, BTreeMap<String, Vec<u32>>>,
+    /// The buckets that the walk enters. `None`: all.
+    pub within: Option<BTreeSet<BucketId>>,
 }
 
 impl Wanted {
     pub fn has_sums_in(&self, bucket: BucketId) -> bool {
         self.summed.contains(&None) || self.summed.contains(&Some(bucket))
+    }
+
+    pub fn spell(&mut self, bucket: BucketId, folded: String, place: u32) {
+        let spellings = self.spellings.entry(bucket).or_default();
+        spellings.entry(folded).or_default().push(place);
+    }
+
+    fn spelled_like(&self, bucket: BucketId, key: &ObjectKey) -> Vec<u32> {
+        let Some(spellings) = self.spellings.get(&bucket) else {
+            return Vec::new();
+        };
+        let folded = fold(key.as_str().trim_start());
+        let folders = folded.match_indices('/').map(|(at, _)| &folded[..=at]);
+        let found = [&*folded].into_iter().chain(folders);
+        found
+            .filter_map(|it| spellings.get(it))
+            .flatten()
+            .copied()
+            .collect()
+    }
+
+    fn enters(&self, bucket: BucketId, tenant: TenantId) -> bool {
+        let mut lengths = self.lengths.range((tenant, 0)..=(tenant, u64::MAX));
+        self.within.as_ref().is_none_or(|it| it.contains(&bucket))
+            && (self.has_sums_in(bucket)
+                || self.spellings.contains_key(&bucket)
+                || lengths.next().is_some())
     }
 }
 
@@ -37,6 +70,10 @@ pub struct Candidate {
     pub head: HeadRow,
     /// The first versions that were copied from it.
     pub copies: Vec<VersionId>,
+    /// Whether it may be equal to a record, or have a listed sum. An empty object never is.
+    pub is_compared: bool,
+    /// The places of the records whose keys are spelled like its own.
+    pub spelled_like: Vec<u32>,
 }
 
 /// Those of the next stretch, and where to go on.
@@ -56,16 +93,11 @@ pub fn candidates(
     };
     let (tenant, next_bucket) = (row.bucket.tenant, (bucket.get() + 1, None));
     let takes_all = wanted.has_sums_in(bucket);
-    if !takes_all
-        && wanted
-            .lengths
-            .range((tenant, 0)..=(tenant, u64::MAX))
-            .next()
-            .is_none()
-    {
+    if !wanted.enters(bucket, tenant) {
         return Ok((Vec::new(), Some(next_bucket)));
     }
-    let (mut listed, last) = heads_after(rows, bucket, after.filter(|_| bucket.get() == first))?;
+    let after = after.filter(|_| bucket.get() == first);
+    let (mut listed, last) = heads_after(rows, bucket, "", after)?;
     // The list may end among the versions of its last key.
     if let Some(last) = &last {
         listed.retain(|(key, _)| key < last);
@@ -75,11 +107,13 @@ pub fn candidates(
     }
     let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
     for (key, head) in listed {
-        let Some(head) = head.filter(|it| !it.is_note() && it.length.get() > 0) else {
+        let Some(head) = head.filter(|it| !it.is_note()) else {
             continue;
         };
         let fits = wanted.lengths.contains(&(tenant, head.length.get()));
-        if (fits || takes_all) && seen.insert(head.version) {
+        let is_compared = (fits || takes_all) && head.length.get() > 0;
+        let spelled_like = wanted.spelled_like(bucket, &key);
+        if (is_compared || !spelled_like.is_empty()) && seen.insert(head.version) {
             let mut copies = Vec::new();
             if fits {
                 let source = (HashedObject::new(bucket, &key), head.version);
@@ -94,6 +128,8 @@ pub fn candidates(
                 key,
                 head,
                 copies,
+                is_compared,
+                spelled_like,
             });
         }
     }

@@ -11,7 +11,7 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     HashedObject, HeadRow, KEPT_HEADS, KeptVersion, LAST_GUARDS, OldVersionRow, SealedRow, TAGS,
-    TableKey, UPLOADS, prefix_end,
+    TableKey, UPLOADS, escape, prefix_end,
 };
 use messages::copies::{CopiedObject, KeySearch};
 use messages::metadata::ObjectVersion;
@@ -120,8 +120,28 @@ pub fn keys_after(
     bucket: BucketId,
     after: Option<ObjectKey>,
 ) -> Result<(Vec<ObjectKey>, Option<ObjectKey>), StoreError> {
-    let (keys, next) = heads_after(rows, bucket, after)?;
+    let (keys, next) = heads_after(rows, bucket, "", after)?;
     Ok((keys.into_iter().map(|(key, _)| key).collect(), next))
+}
+
+/// The same for the keys that begin with a prefix. Each occurs once.
+///
+/// # Errors
+/// When the store is broken.
+pub fn keys_under(
+    rows: &impl Rows,
+    bucket: BucketId,
+    prefix: &ObjectKey,
+    after: Option<ObjectKey>,
+) -> Result<(BTreeSet<ObjectKey>, Option<ObjectKey>), StoreError> {
+    let (keys, next) = heads_after(rows, bucket, prefix.as_str(), after)?;
+    let is_due = |key: &ObjectKey| next.as_ref().is_none_or(|last| key <= last);
+    let keys = keys
+        .into_iter()
+        .map(|(key, _)| key)
+        .filter(is_due)
+        .collect();
+    Ok((keys, next))
 }
 
 /// Uploads and delete markers have no head.
@@ -130,12 +150,13 @@ type Heads = Vec<(ObjectKey, Option<HeadRow>)>;
 fn heads_after(
     rows: &impl Rows,
     bucket: BucketId,
+    prefix: &str,
     after: Option<ObjectKey>,
 ) -> Result<(Heads, Option<ObjectKey>), StoreError> {
-    let end = prefix_end(&bucket.bytes()).ok_or(StoreError::Damaged)?;
-    let from = after.map_or(Some(bucket.bytes()), |after| {
-        prefix_end(&(bucket, after).bytes())
-    });
+    let mut first = bucket.bytes();
+    escape(prefix, &mut first);
+    let end = prefix_end(&first).ok_or(StoreError::Damaged)?;
+    let from = after.map_or(Some(first), |after| prefix_end(&(bucket, after).bytes()));
     let from = from.ok_or(StoreError::Damaged)?;
     let stored = versions::walk(rows, &VersionCursor::at(from.clone()), &end);
     let kept = KEPT_HEADS.entries_between(rows, &from, &end);

@@ -11,8 +11,8 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::KeptVersion;
 use crate::tables::{
-    BUCKETS, CLOCK, DELETION_HOLD, ERASURE_QUEUE, HashedObject, HeadRow, QueueKey, QueueStage,
-    QueuedRow, TableKey,
+    BUCKETS, CLOCK, DELETION_HOLD, DESTRUCTIONS, ERASED_NAMES, ERASURE_QUEUE, HashedObject,
+    HeadRow, QueueKey, QueueStage, QueuedRow, SEALED_TARGETS, TableKey,
 };
 use messages::destruction::DestructionTarget;
 use messages::metadata::{ObjectVersion, ShardVerdict, WallTime};
@@ -124,6 +124,25 @@ pub fn stale_rows(rows: &impl Rows) -> Result<Vec<QueueKey>, StoreError> {
     let at = open_destruction(rows)?.map(|(number, row)| (number, row.gone));
     let stale = first.into_iter().filter(|(_, row)| Some(row.at) != at);
     Ok(stale.map(|(key, _)| key).collect())
+}
+
+/// The first rows of [`ERASED_NAMES`] whose target is sealed, or whose destruction was cancelled.
+///
+/// # Errors
+/// When the store is broken.
+pub fn stale_names(rows: &impl Rows) -> Result<Vec<(u64, u32, VersionId)>, StoreError> {
+    let mut stale = Vec::new();
+    for row in ERASED_NAMES.entries(rows, &[]).take(10 * AT_ONCE) {
+        let (at @ (number, index, _), _) = row?;
+        let is_unsealed = DESTRUCTIONS
+            .get(rows, &number)?
+            .is_some_and(|it| index >= it.sealed);
+        if is_unsealed && !SEALED_TARGETS.contains(rows, &(number, index))? {
+            break;
+        }
+        stale.push(at);
+    }
+    Ok(stale)
 }
 
 /// The objects of one bucket whose keys the leader has to find, once all copies are in the queue.

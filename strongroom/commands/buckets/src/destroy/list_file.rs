@@ -1,11 +1,17 @@
-//! Reads a takedown list: lines with a key or a sum each, or a table with headings.
+//! Reads a takedown list: lines with a key or a sum each, or a table with headings. Writes the list that a steward hands on.
 
-use anyhow::{Context, Result, ensure};
+use super::targets::{BucketArg, ObjectArg, parse_version};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use cli::arguments::csv_rows::{SEPARATORS, records};
-use cli::client::label_names::{composed, decomposed};
+use cli::output::csv_text::{csv_line, is_formula};
+use messages::resolution::{self, ListLine, MAX_LINES, NamedBucket};
 use messages::takedown::ListedSum;
+use std::io::Read;
+use types::text::TextError;
+use types::{ObjectKey, VersionId};
 
-const MAX_LINES: usize = 100_000;
+const MAX_FILE_BYTES: u64 = 64 << 20;
+const HOW_TO_NAME: &str = "it is read as BUCKET/KEY; plain keys need --in BUCKET, and a table needs headings such as bucket, key, member or sha256";
 /// A title may come before the headings.
 const HEADING_WITHIN: usize = 20;
 /// The preferred ones first.
@@ -33,15 +39,19 @@ const SUM_HEADINGS: [&str; 8] = [
     "checksum",
 ];
 
+const MEMBER_HEADINGS: [&str; 4] = ["member", "membername", "tarmember", "shardmember"];
+
 #[derive(Debug, PartialEq, Eq)]
-pub struct Line {
-    pub number: usize,
-    pub bucket: Option<String>,
-    pub names: Names,
+struct Line {
+    number: usize,
+    bucket: Option<String>,
+    label: Option<String>,
+    names: Names,
+    version: Option<VersionId>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Names {
+enum Names {
     /// With its blanks, since a key may end with one.
     Key(String, Option<String>),
     /// With the key that stands beside them, or that a lone sum might be.
@@ -51,6 +61,7 @@ pub enum Names {
 /// Where a table has what.
 struct Columns {
     bucket: Option<usize>,
+    label: Option<usize>,
     key: Option<usize>,
     member: Option<usize>,
     sums: Vec<usize>,
@@ -59,7 +70,158 @@ struct Columns {
     has_others: bool,
 }
 
-pub fn parse(text: &str) -> Result<Vec<Line>> {
+/// `within` is the bucket of the lines that name none.
+pub fn read(file: impl Read, within: Option<&NamedBucket>) -> Result<Vec<ListLine>> {
+    let text = host::files::text_of(file, MAX_FILE_BYTES).map_err(|error| {
+        match error.downcast::<TextError>() {
+            Ok(error) => anyhow!(error.for_table()),
+            Err(error) => error,
+        }
+    })?;
+    // UTF-16 without its byte order mark looks like this.
+    if let Some(before) = text.lines().position(|it| it.contains('\0')) {
+        bail!(TextError::NotUtf8 { line: before + 1 }.for_table());
+    }
+    let lines = parse(&text)?.into_iter().map(|line| {
+        let number = line.number;
+        line.with_buckets(within)
+            .with_context(|| format!("line {number}"))
+    });
+    lines.collect()
+}
+
+/// A bucket as `--in` takes it.
+pub fn named_bucket(text: &str) -> Result<NamedBucket> {
+    Ok(text.parse::<BucketArg>()?.into())
+}
+
+/// A file that is read as these lines, whatever `--in` says. Keys are written as URLs, so that none looks like a formula.
+pub fn write(lines: &[ListLine]) -> Result<String> {
+    let mut file = "bucket,bucket label,key,member,hash,object version\r\n".to_owned();
+    let mut keys = Vec::new();
+    for ListLine { number, names } in lines {
+        let url = |bucket: &NamedBucket, key: &ObjectKey| {
+            format!("s3://{}/{}", bucket.name, key.as_str())
+        };
+        let (bucket, key, member, sums, versions) = match names {
+            resolution::Names::Key {
+                bucket,
+                key,
+                member,
+                versions,
+            } => {
+                keys.push(names);
+                (
+                    Some(bucket),
+                    Some(url(bucket, key)),
+                    member.clone(),
+                    &[String::new()][..],
+                    &versions[..],
+                )
+            }
+            resolution::Names::Sums {
+                bucket,
+                sums,
+                beside,
+            } => (
+                bucket.as_ref(),
+                beside.as_ref().map(|it| url(&it.0, &it.1)),
+                None,
+                &sums[..],
+                &[][..],
+            ),
+        };
+        ensure!(
+            !member.as_deref().is_some_and(is_formula),
+            "a spreadsheet would take a name in line {number} for a formula; give the operators your own file, and the bucket's name"
+        );
+        for sum in sums {
+            let cells = [
+                bucket.map(|it| it.name.to_string()),
+                bucket
+                    .and_then(|it| it.label.as_ref())
+                    .map(ToString::to_string),
+                key.clone(),
+                member.clone(),
+                Some(sum.clone()),
+                versions.first().map(ToString::to_string),
+            ];
+            file += &(csv_line(cells.iter().map(|it| it.as_deref().unwrap_or_default())) + "\r\n");
+        }
+    }
+    let again = read(file.as_bytes(), None)?;
+    let again = again.iter().map(|it| &it.names);
+    ensure!(
+        again
+            .filter(|it| matches!(it, resolution::Names::Key { .. }))
+            .eq(keys),
+        "a key has a character that a list cannot hold, such as a carriage return"
+    );
+    Ok(file)
+}
+
+impl Line {
+    fn with_buckets(self, within: Option<&NamedBucket>) -> Result<ListLine> {
+        // Buckets of several labels may have a name. `other` may say which is meant.
+        let told_apart = |bucket: NamedBucket, other: Option<&NamedBucket>| match other {
+            Some(other)
+                if other.name == bucket.name && bucket.id.is_none() && bucket.label.is_none() =>
+            {
+                other.clone()
+            }
+            _ => bucket,
+        };
+        let mut own = self.bucket.as_deref().map(named_bucket).transpose()?;
+        if let (Some(own), Some(label)) = (&mut own, self.label) {
+            own.label = Some(
+                label
+                    .parse()
+                    .context("its bucket label is written like `level 2`")?,
+            );
+        }
+        let bucket = own
+            .map(|it| told_apart(it, within))
+            .or_else(|| within.cloned());
+        let object = |key: String| -> Result<(NamedBucket, ObjectKey)> {
+            if let Some(bucket) = bucket
+                .clone()
+                .filter(|_| !key.trim_start().starts_with("s3://"))
+            {
+                return Ok((bucket, key.try_into()?));
+            }
+            let named: ObjectArg = key.trim_start().parse().context(HOW_TO_NAME)?;
+            Ok((
+                told_apart(told_apart(named.bucket.into(), bucket.as_ref()), within),
+                named.key,
+            ))
+        };
+        let names = match self.names {
+            Names::Key(key, member) => {
+                let ((bucket, key), versions) = (object(key)?, Vec::from_iter(self.version));
+                resolution::Names::Key {
+                    bucket,
+                    key,
+                    member,
+                    versions,
+                }
+            }
+            Names::Sums(sums, key) => {
+                let beside = key.and_then(|key| object(key).ok());
+                resolution::Names::Sums {
+                    bucket,
+                    sums,
+                    beside,
+                }
+            }
+        };
+        Ok(ListLine {
+            number: self.number.try_into()?,
+            names,
+        })
+    }
+}
+
+fn parse(text: &str) -> Result<Vec<Line>> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let filled = || {
         (1..).zip(text.lines()).filter(|(_, line)| {
@@ -125,19 +287,6 @@ pub fn parse(text: &str) -> Result<Vec<Line>> {
     Ok(lines)
 }
 
-/// The keys that a line may mean, the most likely first.
-pub fn forms(key: &str) -> Vec<String> {
-    let trimmed = key.trim();
-    let mut forms = vec![
-        key.to_owned(),
-        trimmed.to_owned(),
-        composed(trimmed),
-        decomposed(trimmed),
-    ];
-    forms.dedup();
-    forms
-}
-
 impl Columns {
     /// With the separator, and the number of columns.
     fn of_table(line: &str) -> Option<(u8, Self, usize)> {
@@ -165,7 +314,8 @@ impl Columns {
         let columns = Self {
             bucket: ["bucket", "bucketname"].into_iter().find_map(column),
             key: KEY_HEADINGS.into_iter().find_map(column),
-            member: words.iter().position(|it| it.contains("member")),
+            label: column("bucketlabel"),
+            member: MEMBER_HEADINGS.into_iter().find_map(column),
             version: words
                 .iter()
                 .position(|it| ["version", "versionid", "objectversion"].contains(&&**it)),
@@ -188,15 +338,13 @@ impl Columns {
             Vec::from_iter(self.sums.iter().filter_map(|at| cell(*at))),
         );
         let is_shard = word(self.key).is_some_and(|it| it.to_lowercase().contains(".tar"));
-        ensure!(
-            word(self.version).is_none(),
-            "a list takes all versions of a key; remove the column of versions, or name each content by its sum"
-        );
+        let version = word(self.version).map(|it| parse_version(&it)).transpose();
+        let version = version.context("a line takes all versions of its key, or one object version; empty the column of versions")?;
         ensure!(
             self.member.is_some() || !self.has_others || !sums.is_empty() || !is_shard,
             "a tar needs a column `member`; leave that cell empty to erase all of the tar"
         );
-        let names = match member.is_some() || sums.is_empty() {
+        let names = match member.is_some() || version.is_some() || sums.is_empty() {
             true => Names::Key(
                 self.key.and_then(cell).context("it has no key")?.clone(),
                 member,
@@ -209,6 +357,8 @@ impl Columns {
         Ok(Line {
             number,
             bucket: word(self.bucket),
+            label: word(self.label),
+            version,
             names,
         })
     }
@@ -243,6 +393,8 @@ fn plain_line(number: usize, text: String) -> Result<Line> {
     Ok(Line {
         number,
         bucket: None,
+        label: None,
+        version: None,
         names,
     })
 }
@@ -308,6 +460,56 @@ mod tests {
             names(&format!("shard\tmember\tmd5\n1.tar\ta\t{MD5}")),
             [Names::Key("1.tar".into(), Some("a".into()))]
         );
+    }
+
+    #[test]
+    fn only_a_plain_heading_makes_a_member() {
+        let picture = [Names::Key("a.jpg".into(), None)];
+        assert_eq!(
+            names("File,Requesting member,File hash\na.jpg,Ada,7"),
+            picture
+        );
+    }
+
+    #[test]
+    fn another_encoding_is_refused_with_its_line() {
+        for (file, line) in [(&b"key\nc/\xe4"[..], 2), (b"k\0e\0y\0", 1)] {
+            let said = read(file, None).unwrap_err().to_string();
+            assert!(
+                said.starts_with(&format!("line {line}:"))
+                    && said.ends_with("save it as CSV UTF-8"),
+                "{said}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_saved_list_names_the_same_in_any_bucket() {
+        let within = NamedBucket {
+            label: "level 2".parse().ok(),
+            ..named_bucket("corpus").unwrap()
+        };
+        let names = |file: &str, within| {
+            Vec::from_iter(
+                read(file.as_bytes(), within)
+                    .unwrap()
+                    .into_iter()
+                    .map(|it| it.names),
+            )
+        };
+        let list = format!(
+            "Key;Member;MD5;Object version\n=1+1 ;;\ns3://other/a,b;;;{MD5}\nx.tar;1.jpg;\ny;;{MD5}"
+        );
+        let saved = write(&read(list.as_bytes(), Some(&within)).unwrap()).unwrap();
+        assert!(
+            saved.contains("corpus,level 2,s3://corpus/=1+1 ,,"),
+            "{saved}"
+        );
+        assert_eq!(
+            names(&saved, Some(&named_bucket("corpus#9").unwrap())),
+            names(&list, Some(&within))
+        );
+        assert!(write(&read(&b"key,member\nx.tar,=1"[..], Some(&within)).unwrap()).is_err());
     }
 
     #[test]

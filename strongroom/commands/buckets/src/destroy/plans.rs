@@ -8,6 +8,7 @@ use messages::Destructions;
 use messages::destruction::{DeletionPlan, DestructionTarget};
 use serde_json::{Value, json};
 use types::BucketName;
+use types::wording::printable;
 
 /// What would be deleted first.
 pub(super) struct DeletionPlans(pub(super) Vec<(DestructionTarget, DeletionPlan)>);
@@ -33,7 +34,7 @@ pub(super) fn count(
     Ok(DeletionPlans(counted))
 }
 
-pub(super) async fn count_one(
+async fn count_one(
     servers: &RemoteMetadata,
     target: &DestructionTarget,
     after_ms: u64,
@@ -88,12 +89,9 @@ impl DeletionPlans {
     }
 
     /// What operators have to know before they approve, beside what they have named.
-    pub(super) fn warnings(&self, named: &[DestructionTarget]) -> Vec<String> {
+    pub(super) fn warnings(&self) -> Vec<String> {
         let mut all = Vec::new();
         for (target, plan) in &self.0 {
-            if plan.locked > 0 && !named.contains(target) {
-                all.push(format!("the copy in {target} is locked: {}. It stays, and the receipt calls it outstanding", locked_text(plan)));
-            }
             if plan.past_states > 0 {
                 all.push(format!(
                     "earlier states of the mirror that end with {target}: {}",
@@ -114,7 +112,7 @@ impl DeletionPlans {
         };
         for (target, plan) in self.0.iter().filter(|(it, _)| named.contains(it)) {
             if let Some(key) = &plan.locked_key {
-                let (locked, key) = (locked_text(plan), key.as_str().escape_debug());
+                let (locked, key) = (locked_text(plan), printable(key.as_str()));
                 bail!("{target} has locked versions: {locked}. The first is {key}");
             }
             if let DestructionTarget::Object { .. } = target

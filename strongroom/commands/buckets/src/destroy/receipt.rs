@@ -1,5 +1,6 @@
 //! `strongroom destroy verify`: checks a receipt's signature, and says what it claims and what it does not.
 
+use super::receipt_names::KnownNames;
 use super::{copies, servers_text};
 use anyhow::{Context, Result};
 use ca::Identity;
@@ -44,7 +45,7 @@ fn read(text: &str, ca: &CertificateDer<'_>) -> Result<(DestructionReceipt, Iden
 
 fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
     let at = |seconds: u64| date(WallTime(seconds * 1000));
-    let [first, second] = receipt.operators;
+    let ([first, second], names) = (receipt.operators, KnownNames::of(receipt));
     let (before, approved) = (at(receipt.deleted_before), at(receipt.approved));
     let mut survives = format!(
         "copies of key files from before {}, together with disks or backups from before",
@@ -71,6 +72,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
         site,
         bucket,
         transfers,
+        ..
     } in &receipt.exports
     {
         let transfers: Vec<String> = transfers.iter().map(u64::to_string).collect();
@@ -78,6 +80,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
             true => format!("on the media for the site {site}"),
             false => format!("OUTSTANDING at the site {site} and on its media"),
         };
+        let bucket = names.bucket(*bucket);
         survives += &format!("; {place}: transfers {} of {bucket}", transfers.join(", "));
     }
     if !receipt.received_from.is_empty() {
@@ -96,13 +99,25 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
         let targets: Vec<_> = gone.iter().map(ToString::to_string).collect();
         destroyed += &format!(", also {}", targets.join(", "));
     }
-    let mut rows = vec![vec!["destroyed".to_owned(), destroyed]];
-    rows.extend(receipt.findings.iter().flat_map(finding_rows));
+    let mut rows = vec![
+        vec![
+            "receipt of".to_owned(),
+            format!("destruction {}", receipt.destruction),
+        ],
+        vec!["destroyed".to_owned(), destroyed],
+    ];
+    rows.extend(
+        receipt
+            .findings
+            .iter()
+            .flat_map(|it| finding_rows(it, &names)),
+    );
     rows.extend(unchecked.iter().map(|target| {
         let why = "this receipt is from before feature level 9, and the member may still be there. Erase it again to find out";
         vec!["NOT CHECKED".to_owned(), format!("{target}: {why}")]
     }));
-    rows.extend(list_rows(receipt));
+    rows.extend(list_rows(receipt, &names));
+    rows.extend(names.totals());
     if receipt.marks > 0 {
         let marks = format!(
             "{} keyed marks of keys, lengths and digests stay in the buckets, and refuse these records if they come again",
@@ -136,7 +151,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
 }
 
 /// The sums of a list, and its totals.
-fn list_rows(receipt: &DestructionReceipt) -> Vec<Vec<String>> {
+fn list_rows(receipt: &DestructionReceipt, names: &KnownNames<'_>) -> Vec<Vec<String>> {
     let Some(list) = &receipt.list else {
         return Vec::new();
     };
@@ -144,7 +159,7 @@ fn list_rows(receipt: &DestructionReceipt) -> Vec<Vec<String>> {
         let place = it
             .target
             .bucket
-            .map_or_else(|| "all buckets".to_owned(), |it| it.to_string());
+            .map_or_else(|| "all buckets".to_owned(), |it| names.bucket(it));
         vec![
             it.outcome.to_string(),
             format!("sum {} among the objects of {place}", it.target.sum),
@@ -216,7 +231,7 @@ fn has_erased_all(receipt: &DestructionReceipt, site: &str) -> bool {
         && receipt.findings.iter().all(has_erased)
 }
 
-fn finding_rows(finding: &TargetFinding) -> Vec<Vec<String>> {
+fn finding_rows(finding: &TargetFinding, names: &KnownNames<'_>) -> Vec<Vec<String>> {
     let TargetFinding {
         target,
         erased_versions: erased,
@@ -238,8 +253,7 @@ fn finding_rows(finding: &TargetFinding) -> Vec<Vec<String>> {
             format!("; object versions that have it, or may: {remaining}; erased from: {erased}")
         }
     };
-    let stays = finding.remaining.iter();
-    let stays = stays.map(|it| format!("version {} in {}: {}", it.version, it.bucket, it.obstacle));
+    let stays = names.lines(finding).into_iter();
     let sites = finding.sites.iter().map(|it| match it.answer {
         Some(answer) => format!("the site {} {answer}", it.site),
         None => format!("OUTSTANDING at the site {}: it has not answered", it.site),

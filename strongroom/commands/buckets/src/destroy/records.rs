@@ -2,12 +2,11 @@
 
 use super::plans;
 use super::targets::ObjectArg;
-use super::versions::describe;
 use crate::whereabouts::{Whereabouts, senders_of};
 use anyhow::Result;
 use cli::client::buckets::all_buckets;
 use cli::client::cluster::Cluster;
-use cli::output::display::table;
+use cli::output::display::{size, table};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::date::date;
@@ -15,11 +14,12 @@ use host::stdout::write_line;
 use messages::copies::UNKNOWN_COPIES;
 use messages::destruction::{DeletionPlan, DestructionTarget};
 use messages::metadata::MetadataError;
-use messages::records::RecordState;
+use messages::records::{ELSEWHERE, RecordState, RecordVersion};
 use messages::{Destructions, MetadataService};
 use serde_json::json;
 use types::ObjectKey;
 use types::spelling::unicode_forms;
+use types::wording::printable;
 
 #[derive(clap::Args)]
 #[group(id = "where")]
@@ -197,9 +197,10 @@ pub fn locate(options: &WhereOptions) -> Result<()> {
         );
     }
     let mut shown = vec![["KIND", "WHERE", "KEY", ""].map(str::to_owned).to_vec()];
-    shown.extend(rows.into_iter().map(|(kind, place, key, note)| {
-        vec![kind.to_owned(), place, key.escape_debug().to_string(), note]
-    }));
+    shown.extend(
+        rows.into_iter()
+            .map(|(kind, place, key, note)| vec![kind.to_owned(), place, printable(&key), note]),
+    );
     let found = if shown.len() > 1 {
         table(&shown)
     } else {
@@ -208,4 +209,41 @@ pub fn locate(options: &WhereOptions) -> Result<()> {
     write_line(&format!(
         "{found}\n\ncopies that cannot be known: {UNKNOWN_COPIES}"
     ))
+}
+
+/// When it was written, how long it is, and where it is.
+fn describe(it: &RecordVersion) -> (String, String, String) {
+    match &it.state {
+        _ if it.version == ELSEWHERE => (
+            String::new(),
+            String::new(),
+            "other sites only, if anywhere".to_owned(),
+        ),
+        RecordState::Stored {
+            length,
+            modified,
+            is_in_bucket,
+            datasets,
+        } => {
+            let own = is_in_bucket.then(|| "the bucket".to_owned());
+            let mut places: Vec<_> = own
+                .into_iter()
+                .chain(datasets.iter().take(3).map(ToString::to_string))
+                .collect();
+            places.extend((datasets.len() > 3).then(|| format!("{} more", datasets.len() - 3)));
+            places.extend(places.is_empty().then(|| "earlier states".to_owned()));
+            (
+                cli::output::display::date(*modified),
+                size(*length),
+                places.join(", "),
+            )
+        }
+        RecordState::Erased { .. } => (String::new(), String::new(), "erased".to_owned()),
+        RecordState::Gone { .. } => (String::new(), String::new(), "only its copies".to_owned()),
+        RecordState::Guessed => (
+            String::new(),
+            String::new(),
+            "another shard, perhaps a copy".to_owned(),
+        ),
+    }
 }

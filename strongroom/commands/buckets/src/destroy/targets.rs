@@ -1,19 +1,18 @@
 //! What `strongroom destroy begin` deletes first. It is found by name.
 
-use super::list::{self, AskedList, ResolvedList};
-use super::versions::{ChosenVersions, parse_version};
+use super::list_file;
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::buckets::all_buckets;
 use cli::client::cluster::Cluster;
 use cli::client::label_names::LabelArg;
 use client::RemoteMetadata;
 use host::duration::exact_duration;
-use messages::MetadataService;
-use messages::destruction::{DestructionTarget, MAX_TARGETS};
+use messages::destruction::DestructionTarget;
 use messages::metadata::Bucket;
-use messages::records::MAX_RECORD_VERSIONS;
-use messages::takedown::{LIST_LEVEL, ListEntry};
+use messages::resolution::{ListLine, NamedBucket, Names};
+use messages::{MetadataService, Sites};
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::path::PathBuf;
 use std::str::FromStr;
 use types::server_names::shell_word as quoted;
@@ -34,7 +33,7 @@ pub(super) struct Selection {
     /// Delete all buckets with exactly this label first
     #[arg(long, value_name = "LABEL")]
     label: Option<LabelArg>,
-    /// Erase the versions that this object has now, and their copies; data set versions stay. May be repeated
+    /// Erase the versions that this object or folder/ has now, and their copies; data set versions stay. May be repeated
     #[arg(long, value_name = "BUCKET/KEY")]
     erase: Vec<ObjectArg>,
     /// The same for one member of a tar. May be repeated
@@ -42,8 +41,8 @@ pub(super) struct Selection {
     erase_member: Vec<String>,
     /// Erase only these object versions, as --dry-run and `dataset where` list them. May be repeated
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = parse_version)]
-    object_version: Vec<VersionId>,
-    /// Erase the keys, members, SHA-256 or MD5 sums in this text or CSV file, up to 100 000
+    pub(super) object_version: Vec<VersionId>,
+    /// Erase the keys, folders, members, SHA-256 or MD5 sums in this text or CSV file, up to 100 000
     #[arg(long, value_name = "FILE")]
     erase_list: Option<PathBuf>,
     /// The bucket of the list's keys and sums. Otherwise keys are BUCKET/KEY, and sums are searched in all buckets
@@ -52,6 +51,9 @@ pub(super) struct Selection {
     /// Erase all that other sites ask to erase in this bucket. May be repeated
     #[arg(long, value_name = "BUCKET")]
     follow: Vec<BucketArg>,
+    /// Also erase the sources, equal objects and similar names that --dry-run shows
+    #[arg(long)]
+    pub(super) with_related: bool,
 }
 
 /// `corpus`, or `corpus#17` if several buckets are called that.
@@ -90,10 +92,24 @@ impl FromStr for ObjectArg {
         let (bucket, key) = text
             .split_once('/')
             .context("an object is written BUCKET/KEY")?;
+        ensure!(
+            !key.is_empty(),
+            "it names the root of the bucket. To destroy all of it, use --bucket"
+        );
         Ok(Self {
             bucket: bucket.parse()?,
             key: ObjectKey::try_from(key.to_owned())?,
         })
+    }
+}
+
+impl From<BucketArg> for NamedBucket {
+    fn from(BucketArg { name, id }: BucketArg) -> Self {
+        Self {
+            name,
+            id,
+            label: None,
+        }
     }
 }
 
@@ -114,15 +130,6 @@ impl ObjectArg {
 }
 
 impl BucketArg {
-    /// Buckets of several labels may have its name. `other` may say which is meant.
-    pub(super) fn told_apart_by(self, other: Option<&Self>) -> Self {
-        let id = other.filter(|it| it.name == self.name).and_then(|it| it.id);
-        Self {
-            id: self.id.or(id),
-            ..self
-        }
-    }
-
     pub(super) fn id_among(&self, buckets: &[Bucket]) -> Result<BucketId> {
         let namesakes = buckets.iter().filter(|it| it.name == self.name);
         Ok(self.find(namesakes.map(|it| (it.id, it.name.clone())))?.0)
@@ -154,7 +161,7 @@ impl BucketArg {
 }
 
 impl Selection {
-    fn has_only_records(&self) -> bool {
+    pub(super) fn has_only_records(&self) -> bool {
         self.object.is_empty()
             && self.label.is_none()
             && self.dataset.is_empty()
@@ -162,49 +169,15 @@ impl Selection {
             && self.object_version.is_empty()
     }
 
-    fn record_count(&self) -> usize {
-        self.erase.len() + self.erase_member.len() / 2
-    }
-
     pub(super) fn is_list(&self) -> bool {
-        self.erase_list.is_some() || !self.follow.is_empty() || self.record_count() > MAX_TARGETS
+        self.erase_list.is_some() || !self.follow.is_empty()
     }
 
-    pub(super) async fn list(&self, servers: &RemoteMetadata) -> Result<ResolvedList> {
-        ensure!(
-            self.has_only_records(),
-            "a list, or more than {MAX_TARGETS} records, cannot go with --object, --dataset, --bucket, --label or --object-version"
-        );
-        ensure!(
-            servers.feature_level().await? >= LIST_LEVEL,
-            "a list, or more than {MAX_TARGETS} records, needs feature level {LIST_LEVEL}; see `strongroom metadata raise`"
-        );
-        let buckets = all_buckets(servers).await?;
-        let mut asked = AskedList::default();
-        asked.entries.extend(
-            self.named_records(&buckets)?
-                .into_iter()
-                .map(ListEntry::Record),
-        );
-        if let Some(path) = &self.erase_list {
-            asked.read(path, self.within.as_ref(), &buckets)?;
-        }
-        for bucket in &self.follow {
-            asked
-                .entries
-                .extend(list::requested(servers, bucket.id_among(&buckets)?).await?);
-        }
-        ResolvedList::of(servers, asked).await
-    }
-
-    /// Finds everything that is named, in the order in which it is deleted.
+    /// What is deleted as a whole, and the lines that name records.
     pub(super) fn find(
         &self,
         cluster: &Cluster,
-    ) -> Result<(Vec<DestructionTarget>, ChosenVersions)> {
-        if self.has_only_records() && self.record_count() == 0 {
-            return Ok(Default::default());
-        }
+    ) -> Result<(Vec<DestructionTarget>, Vec<ListLine>)> {
         let buckets = cluster.ask(all_buckets)?;
         let named = || {
             buckets
@@ -251,65 +224,98 @@ impl Selection {
                 found.push(DestructionTarget::Object { bucket, name, key });
             }
         }
-        let (records, chosen) = self.records(cluster, &buckets)?;
-        found.extend(records);
         let whole = whole.into_iter();
         found.extend(whole.map(|(id, name)| DestructionTarget::Bucket { id, name }));
-        found.sort();
-        found.dedup();
-        ensure!(
-            found.len() <= MAX_TARGETS,
-            "{} buckets and objects are named; one destruction takes at most {MAX_TARGETS}, so split them up",
-            found.len()
-        );
-        Ok((found, chosen))
+        Ok((found, self.lines(cluster, &buckets)?))
     }
 
-    fn named_records(&self, buckets: &[Bucket]) -> Result<Vec<DestructionTarget>> {
-        let members = self.erase_member.chunks(2);
-        let members = members.map(|pair| {
-            pair[0]
-                .parse::<ObjectArg>()?
-                .record(buckets, pair.get(1).cloned())
-        });
-        let objects = self.erase.iter().map(|object| object.record(buckets, None));
-        objects.chain(members).collect()
-    }
-
-    fn records(
-        &self,
-        cluster: &Cluster,
-        buckets: &[Bucket],
-    ) -> Result<(Vec<DestructionTarget>, ChosenVersions)> {
-        let (mut records, mut chosen) = (Vec::new(), ChosenVersions::default());
-        chosen.tolerates_absence = self.record_count() > 1;
-        for record in self.named_records(buckets)? {
-            records.push(cluster.ask(async |servers: &RemoteMetadata| {
-                chosen
-                    .choose(servers, buckets, record, &self.object_version)
-                    .await
-            })?);
+    fn lines(&self, cluster: &Cluster, buckets: &[Bucket]) -> Result<Vec<ListLine>> {
+        let mut records = Vec::new();
+        for object in &self.erase {
+            records.push(object.record(buckets, None)?);
         }
-        ensure!(
-            records.is_empty() || chosen.has_any(),
-            "there is no record with any of these keys"
-        );
-        let all: Vec<_> = records
-            .iter()
-            .flat_map(DestructionTarget::versions)
-            .collect();
-        if let Some(id) = self.object_version.iter().find(|id| !all.contains(id)) {
-            bail!(
-                "no object of --erase or --erase-member has the version {id}; it may have been deleted or erased"
+        for pair in self.erase_member.chunks(2) {
+            records.push(
+                pair[0]
+                    .parse::<ObjectArg>()?
+                    .record(buckets, pair.get(1).cloned())?,
             );
         }
-        ensure!(
-            all.len() <= MAX_RECORD_VERSIONS,
-            "the records have {} object versions; one destruction takes at most {MAX_RECORD_VERSIONS}, so split them up",
-            all.len()
-        );
-        Ok((records, chosen))
+        for record in &mut records {
+            if let DestructionTarget::Record { versions, .. } = record {
+                versions.clone_from(&self.object_version);
+            }
+        }
+        for bucket in &self.follow {
+            let bucket = bucket.id_among(buckets)?;
+            records.extend(
+                cluster.ask(async |servers: &RemoteMetadata| requested(servers, bucket).await)?,
+            );
+        }
+        let mut lines = Vec::from_iter(records.iter().filter_map(line_of));
+        if let Some(path) = &self.erase_list {
+            let within = self.within.as_ref().map(|it| it.id_among(buckets));
+            within
+                .transpose()
+                .context("--in takes a bucket; its data set versions are included")?;
+            let read = || {
+                list_file::read(
+                    File::open(path)?,
+                    self.within.clone().map(Into::into).as_ref(),
+                )
+            };
+            lines.extend(read().with_context(|| format!("reading {}", path.display()))?);
+        }
+        Ok(lines)
     }
+}
+
+/// All that other sites ask to erase in a bucket.
+async fn requested(servers: &RemoteMetadata, bucket: BucketId) -> Result<Vec<DestructionTarget>> {
+    let (mut all, mut from) = (Vec::new(), None);
+    loop {
+        let (page, next) = servers.requested_erasures(bucket, from).await?;
+        all.extend(page.into_iter().map(|it| it.target));
+        let Some(next) = next else { break };
+        from = Some(next);
+    }
+    ensure!(
+        !all.is_empty(),
+        "no request to erase waits for this bucket; see `strongroom site ls`"
+    );
+    Ok(all)
+}
+
+/// The line that names a record.
+pub(crate) fn line_of(target: &DestructionTarget) -> Option<ListLine> {
+    let DestructionTarget::Record {
+        bucket,
+        name,
+        key,
+        member,
+        versions,
+    } = target.clone()
+    else {
+        return None;
+    };
+    let bucket = NamedBucket {
+        name,
+        id: Some(bucket),
+        label: None,
+    };
+    let names = Names::Key {
+        bucket,
+        key,
+        member,
+        versions,
+    };
+    Some(ListLine { number: 0, names })
+}
+
+pub(super) fn parse_version(text: &str) -> Result<VersionId> {
+    VersionId::parse(text).context(
+        "an object version has 32 hex digits; `strongroom dataset where BUCKET/KEY` lists them",
+    )
 }
 
 /// Whether a name is that of a data set version of a bucket.

@@ -19,14 +19,16 @@ use super::{object_lock, versioning};
 use crate::apply::{ApplyError, ApplyResult, transfers};
 use crate::command::{EraseStep, ReplaceVersion};
 use crate::feature_level;
-use crate::queries::erasure::queue::{DueErasure, due_erasure, first_rows, stale_rows};
+use crate::queries::erasure::queue::{
+    DueErasure, due_erasure, first_rows, stale_names, stale_rows,
+};
 use crate::queries::versions::{self, VersionCursor, find_named, find_object};
 use crate::reply::{Refusal, Reply, TransferRefusal};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    BUCKETS, COPIES, CopyRow, ERASURE_QUEUE, HashedObject, QueueEnd, QueueKey, QueueStage,
-    QueuedRow, TableKey, VERSION_IDS, prefix_end,
+    BUCKETS, COPIES, CopyRow, ERASED_NAMES, ERASURE_QUEUE, HashedObject, QueueEnd, QueueKey,
+    QueueStage, QueuedRow, TableKey, VERSION_IDS, prefix_end,
 };
 use messages::metadata::{ErasureObstacle, ObjectVersion};
 use types::id::{BucketId, VersionId};
@@ -52,6 +54,9 @@ pub(in crate::apply) fn step(txn: &mut Txn<'_>, step: &EraseStep) -> ApplyResult
         EraseStep::Forget => {
             for at in stale_rows(txn)? {
                 ERASURE_QUEUE.delete(txn, &at);
+            }
+            for at in stale_names(txn)? {
+                ERASED_NAMES.delete(txn, &at);
             }
         }
     }

@@ -13,17 +13,20 @@ use crate::reply::{Refusal, TransferRefusal};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    BUCKETS, COPIES, ERASED_VERSIONS, ERASURE_OUTCOMES, ERASURE_QUEUE, HashedObject, OutcomeRow,
-    QueueEnd, QueueKey, QueueStage, QueuedRow, TableKey, prefix_end,
+    BUCKETS, COPIES, ERASED_NAMES, ERASED_VERSIONS, ERASURE_OUTCOMES, ERASURE_QUEUE, HashedObject,
+    OutcomeRow, QueueEnd, QueueKey, QueueStage, QueuedRow, TableKey, prefix_end,
 };
 use messages::metadata::{ErasureObstacle, ObjectVersion};
 use messages::records::RemainingVersion;
+use messages::resolution::{Fate, ResolvedName};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
 /// Most remaining versions, and most buckets, that an outcome names.
 const MAX_REMAINING: usize = 20;
 const MAX_BUCKETS: usize = 1000;
+/// Further versions of a record get no row with their name. Fewer fit into its receipt, which then says so.
+const MAX_NAMES: u64 = 3000;
 
 /// Takes the next step. Returns whether the outcome is final. It is refused while others have to act.
 pub(in crate::apply) fn advance(
@@ -60,7 +63,7 @@ pub(in crate::apply) fn advance(
         Some(((QueueStage::Name | QueueStage::Erase, ..), _)) => {
             Err(TransferRefusal::NotDue.into())
         }
-        _ => Ok(count(txn, due.at, outcome)?),
+        _ => Ok(count(txn, due.at, HashedObject::new(bucket, key), outcome)?),
     }
 }
 
@@ -227,7 +230,12 @@ fn end_what_needs_nobody(txn: &mut Txn<'_>, due: &DueErasure) -> Result<bool, Ap
 }
 
 /// Looks once more at the next versions that are done, and counts them. Returns whether they were the last.
-fn count(txn: &mut Txn<'_>, at: (u64, u32), mut outcome: OutcomeRow) -> Result<bool, StoreError> {
+fn count(
+    txn: &mut Txn<'_>,
+    at: (u64, u32),
+    record: HashedObject,
+    mut outcome: OutcomeRow,
+) -> Result<bool, StoreError> {
     let done = first_rows(txn, &QueueStage::Done.bytes())?;
     outcome.is_final = done.len() < AT_ONCE;
     for (key @ (_, object, version), row) in done {
@@ -243,6 +251,11 @@ fn count(txn: &mut Txn<'_>, at: (u64, u32), mut outcome: OutcomeRow) -> Result<b
             QueueEnd::Erased | QueueEnd::Gone => is_stored.then_some(ErasureObstacle::StillStored),
         };
         let bucket = object.bucket;
+        let is_erased_copy = row.end == Some(QueueEnd::Erased) && object != record;
+        if (is_erased_copy || obstacle.is_some()) && outcome.erased + outcome.remaining < MAX_NAMES
+        {
+            note_name(txn, (at.0, at.1, version), (bucket, row.key), obstacle)?;
+        }
         if let Some(obstacle) = obstacle {
             outcome.remaining += 1;
             outcome.first_remaining.push(RemainingVersion {
@@ -262,4 +275,30 @@ fn count(txn: &mut Txn<'_>, at: (u64, u32), mut outcome: OutcomeRow) -> Result<b
     }
     ERASURE_OUTCOMES.put(txn, &at, &outcome);
     Ok(outcome.is_final)
+}
+
+/// For the receipt.
+fn note_name(
+    txn: &mut Txn<'_>,
+    at: (u64, u32, VersionId),
+    (bucket, key): (BucketId, Option<ObjectKey>),
+    obstacle: Option<ErasureObstacle>,
+) -> Result<(), StoreError> {
+    if feature_level::of_namespace(txn)? >= feature_level::NAMED_TAKEDOWNS {
+        let fate = match obstacle {
+            None => Fate::Copy,
+            Some(ErasureObstacle::Locked) => Fate::Locked,
+            Some(_) => Fate::Outstanding,
+        };
+        let name = ResolvedName {
+            bucket: BUCKETS.get(txn, &bucket)?.map(|row| row.bucket.name),
+            id: Some(bucket),
+            key,
+            versions: vec![at.2],
+            obstacle,
+            ..ResolvedName::new(fate)
+        };
+        ERASED_NAMES.put(txn, &at, &name);
+    }
+    Ok(())
 }

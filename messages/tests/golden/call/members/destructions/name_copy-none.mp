@@ -1,1 +1,0 @@
-ƒ¤copy‚¦bucket¦digestÄ ¤like¯train/âˆ .tar¤fromÀ

@@ -1,1 +1,0 @@
-ƒ§buckets¤nextÀ§objects‘‚¦bucket¦digestÄ 

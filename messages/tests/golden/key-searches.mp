@@ -1,1 +1,0 @@
-“¥Found¯train/âˆ .tar¥After¯train/âˆ .tar§Missing
