@@ -6,7 +6,7 @@ which one it is, and from then on only that one is right.
 
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from .people import People
 
@@ -194,6 +194,12 @@ class Destruction:
     # Of an erasure that is done: when, and whether the other site has decided about it.
     ended: int = 0
     is_answered: bool = False
+    # Of an erasure: the names of its dry run, and the write that each name had then, by the step
+    # that made its bucket. The same when its waiting time ended, and the keys that it then took.
+    shown: list[dict[str, Any]] = field(default_factory=list)
+    stored: dict[tuple[int, Name], Hashable] = field(default_factory=dict)
+    before: dict[int, dict[Name, Hashable]] = field(default_factory=dict)
+    went: set[tuple[str, str]] = field(default_factory=set)
 
     @property
     def is_erasure(self) -> bool:

@@ -92,6 +92,9 @@ class S3:
         try:
             if operation == "list_dataset_versions":
                 return self._beyond_s3("GET", f"{parameters['Bucket']}?dataset=")
+            if operation == "preview":
+                path = f"{parameters['Bucket']}?takedown="
+                return self._beyond_s3("POST", path, parameters["Step"])
             if operation == "put_policy_if":
                 path = f"{parameters['Bucket']}?policy="
                 return self._beyond_s3("PUT", path, parameters["Policy"], **parameters["If"])

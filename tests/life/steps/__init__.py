@@ -15,6 +15,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     disasters,
     failover,
     faults,
+    folders,
     half_broken,
     histories,
     layouts,

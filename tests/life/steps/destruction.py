@@ -13,6 +13,7 @@ from ..findings import Promise
 from ..life import Life
 from ..model import KEYS, Bucket, Destruction
 from ..site import PATIENCE, until
+from . import previews
 from .access import ending_sessions
 from .mirrors import other, requests
 from .receipts import check_receipt, note_what_is_left, verified_receipt
@@ -31,7 +32,9 @@ def records(life: Life) -> Iterator[tuple[Bucket, str]]:
 
 @step("erasure", 5, lambda life: [it for it in records(life) if not it[0].is_mirror])
 def erase(life: Life, bucket: Bucket, key: str) -> None:
-    begin(life, bucket, Destruction("erase", key=key), f"--erase {bucket.name}/{key}")
+    erasure = Destruction("erase", key=key)
+    begin(life, bucket, erasure, f"--erase {bucket.name}/{key}")
+    previews.compare_with_steward(life, bucket, erasure)
 
 
 @step("erasure", 1, lambda life: [it for it in records(life) if it[0].is_mirror])
@@ -91,7 +94,12 @@ def begin(life: Life, bucket: Bucket, destruction: Destruction, options: str) ->
     destruction.named = {entry.write: entry.number for _, entry in named}
 
     rehearsed = site.run(f"{BEGIN} {options} --dry-run --json")
-    answer = site.both(f"{BEGIN} {options} --json")
+    answer = site.run(f"{BEGIN} {options} --json")
+    if answer.ok:
+        # The second operator approves the request, or in every other step asks for the same.
+        request = answer.json().get("request") if life.moment % 2 else None
+        second = f"destroy approve {request}" if request else f"{BEGIN} {options}"
+        answer = site.run(f"{second} --json", operator=2)
     if answer.ok and answer.json()["waiting"]:
         # A version that no name showed any more has gone between the two operators.
         answer = site.run(f"{BEGIN} {options} --json")
@@ -100,6 +108,8 @@ def begin(life: Life, bucket: Bucket, destruction: Destruction, options: str) ->
         life.report(Promise.TRUE, "a dry run tells what happens", detail)
     destruction.number = accepted(answer).json()["number"]
     life.hall(bucket).destruction = destruction
+    if destruction.is_erasure:
+        previews.note_preview(life, bucket, destruction, rehearsed.json())
     if destruction.kind in ("object", "bucket") and not bucket.has_unknown_versions:
         counted = [
             it
@@ -179,6 +189,7 @@ def end_waiting_time(life: Life, name: str, meanwhile: Callable[[], None] = lamb
     destruction.stage = "deleting"
     for backup in hall.backups.values():
         backup.state = "doubtful" if backup.state == "restorable" else backup.state
+    previews.note_what_is_there(life, name, destruction)
     add_time(life, name, 61)
     meanwhile()
 
@@ -202,6 +213,8 @@ def end_waiting_time(life: Life, name: str, meanwhile: Callable[[], None] = lamb
         life.must(name, site.run(f"destroy cancel {destruction.number}"), "`destroy cancel`")
     life.judge()
     destruction.stage = "deleted"
+    if destruction.is_erasure and outcome == "deleted":
+        previews.check_what_went(life, name, destruction)
     note_what_is_left(life, name, destruction)
     for bucket in hall.buckets.values():
         bucket.has_unknown_versions = True
@@ -244,7 +257,9 @@ def finish_destruction(life: Life, name: str) -> None:
         hall.erasures.append(destruction)
     for backup in hall.backups.values():
         backup.state = "void" if backup.state == "doubtful" else backup.state
-    check_receipt(life, name, destruction, verified_receipt(life, name, destruction.number))
+    receipt = verified_receipt(life, name, destruction.number)
+    check_receipt(life, name, destruction, receipt)
+    previews.check_names_in_receipt(life, destruction, receipt)
 
 
 def stage_of(life: Life, name: str) -> tuple[str, dict[str, Any]]:
