@@ -102,6 +102,12 @@ impl DestructionTarget {
         self.is_record() && self.versions().is_empty()
     }
 
+    /// Whether it is a record whose key ends in `/`. The keys in that folder are records of their own.
+    pub fn is_folder(&self) -> bool {
+        self.record()
+            .is_some_and(|(key, _)| key.as_str().ends_with('/'))
+    }
+
     /// Whether it is this whole bucket.
     pub fn is_bucket(&self, bucket: BucketId) -> bool {
         matches!(self, Self::Bucket { id, .. } if *id == bucket)

@@ -20,11 +20,16 @@ ONE, TWO = (unicodedata.normalize(form, "café") for form in ("NFC", "NFD"))
 PLACEHOLDERS = [f"placeholder/{number}" for number in range(7)]
 SUM, EMPTY = (hashlib.md5(body).hexdigest() for body in (b"placeholder", b""))
 KEYS = ["O'Brien", ONE, "author-7/", "new", "held", "empty", "./near", "dir\\far", "absent"]
+KEYS += ["was", "bare/", "bare/", "bare/deep/"]
 EXPECTED = {
     **dict.fromkeys(("O'Brien", ONE, TWO, "new", "empty"), "listed"),
     **{f"author-7/{it}": "in_folder" for it in ("", "a", "deep/b", "only-in-v1")},
     **dict.fromkeys(PLACEHOLDERS, "has_sum"),
+    "bare/deep/a": "in_folder",
+    "Bare/b": "similar",
     "inner-copy": "copy",
+    "is-now": "copy",
+    "was-twin": "equal",
     "held": "locked",
     "old": "source",
     "twin": "equal",
@@ -70,15 +75,19 @@ def keys(hall, bucket):
 
 def remove(hall, bucket, key):
     for it in hall.s3.list_object_versions(Bucket=bucket, Prefix=key)["Versions"]:
-        hall.s3.delete_object(Bucket=bucket, Key=key, VersionId=it["VersionId"])
+        if it["Key"] == key:
+            hall.s3.delete_object(Bucket=bucket, Key=key, VersionId=it["VersionId"])
 
 
 def prepare(a):
     a.s3.create_bucket(Bucket="corpus", ObjectLockEnabledForBucket=True)
     files = ["O'Brien", ONE, TWO, "old", "near", "dir/far", "author-70/c", "unrelated", "gone"]
     files += [f"author-7/{it}" for it in ("a", "deep/b", "only-in-v1", "only-in-fork")]
+    files += ["bare/deep/a", "Bare/b", "was"]
     contents = {it: it.encode() for it in files} | dict.fromkeys(PLACEHOLDERS, b"placeholder")
     contents |= {"twin": b"O'Brien", "author-7/": b"", "empty": b"", "also-empty": b""}
+    contents["was-twin"] = b"was"
+    put(a, "corpus/near", b"its first content")
     for key, body in contents.items():
         put(a, f"corpus/{key}", body)
     a.s3.put_object(Bucket="corpus", Key="held", Body=b"h", ObjectLockLegalHoldStatus="ON")
@@ -86,6 +95,8 @@ def prepare(a):
     for key in ("author-7/only-in-fork", "author-7/a"):
         a.s3.copy_object(Bucket="work", Key=key, CopySource=f"corpus/{key}")
     remove(a, "corpus", "author-7/only-in-fork")
+    a.s3.copy_object(Bucket="corpus", Key="is-now", CopySource="corpus/was")
+    remove(a, "corpus", "was")
     a.run("strongroom dataset tag s3://corpus v1")
     a.s3.copy_object(Bucket="corpus", Key="inner-copy", CopySource="corpus/O'Brien")
     a.s3.copy_object(Bucket="corpus", Key="new", CopySource="corpus/old")
@@ -140,7 +151,7 @@ def test_every_name_is_shown_with_what_becomes_of_it(taken):
         "hidden-twin": "equal",
     }
     assert all(f"corpus/{key}" in taken.text for key in EXPECTED)
-    assert "In all, 20 names are erased for good, and 6 stay." in taken.text
+    assert "In all, 22 names are erased for good, and 8 stay." in taken.text
 
 
 def test_a_steward_learns_nothing_of_a_higher_label(taken):
@@ -169,12 +180,14 @@ def test_the_receipt_has_the_same_names(taken):
     rows = [" ".join(it.split()) for it in taken.verified.splitlines()]
     assert f"erased sum {SUM} among the objects of corpus" in rows
     assert f"NOT FOUND sum {EMPTY} among the objects of corpus" in rows
+    assert any(it.startswith("folder record corpus/bare/;") for it in rows)
 
 
 def test_one_step_adds_the_related_names(taken):
-    added = {"old", "twin", "near", "dir/far"}
+    added = {"old", "twin", "was-twin", "near", "dir/far", "Bare/b"}
     for names in (taken.widened.names, taken.added["names"]):
         assert {key for key, fate in fates(names).items() if fate == "added"} == added
+        assert [it["fate"] for it in names if it["key"] == "near"] == ["added"] * 2
     saved = [it["Line"]["names"] for it in taken.widened.told[0] if "Line" in it]
     assert {it["Key"]["key"] for it in saved if it.get("Key", {}).get("versions")} == added
 

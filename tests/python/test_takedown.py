@@ -116,3 +116,33 @@ def test_one_command_follows_a_long_list_at_a_mirror(halls, is_on_media):
     assert collections.Counter(next(iter(it["answer"])) for it in sites) == {"followed": LISTED}
     assert refusal(b.s3.get_object, Bucket="corpus--v2", Key="7") == "ObjectErased"
     assert read(b, f"corpus/{LISTED}") == b"%d" % LISTED
+
+
+def test_a_site_is_asked_for_a_folder_that_only_it_still_has(halls):
+    a, b = halls
+
+    def send(version):
+        a.run(f"strongroom dataset tag s3://corpus {version}")
+        carry(a, b, "corpus", version)
+
+    def answers():
+        return [site["answer"] for site in receipt(a)[1]["corpus/author/"]["sites"]]
+
+    a.s3.create_bucket(Bucket="corpus")
+    for key in ("author/a", "stays"):
+        put(a, f"corpus/{key}", key.encode())
+    send("v1")
+    a.s3.delete_object(Bucket="corpus", Key="author/a")
+    send("v2")
+    a.run("strongroom dataset rm s3://corpus v1")
+    wait_until(lambda: "author/a" not in a.run(f"{BEGIN} --erase corpus/author/ --dry-run"))
+    a.both(f"{BEGIN} --after 0m --erase corpus/author/")
+    finish(a)
+    send("v3")
+    assert answers() == [None]
+    (request,) = b.json("strongroom site ls")["erasures"]
+    b.both(request["to_follow"].replace("--after 1d", "--after 0m"))
+    finish(b)
+    send("v4")
+    assert refusal(b.s3.get_object, Bucket="corpus--v1", Key="author/a") == "ObjectErased"
+    assert [next(iter(it)) for it in answers()] == ["followed"]

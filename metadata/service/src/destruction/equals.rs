@@ -117,14 +117,17 @@ impl Sought {
         }
     }
 
-    /// Looks for the keys that are spelled like that of the record at this place.
-    pub(super) fn spell(&mut self, bucket: BucketId, key: &ObjectKey, place: u32) {
-        Arc::make_mut(&mut self.wanted).spell(bucket, fold(key.as_str().trim_start()), place);
-    }
-
-    /// The same for the keys in a folder.
-    pub(super) fn spell_folder(&mut self, bucket: BucketId, key: &ObjectKey, place: u32) {
-        Arc::make_mut(&mut self.wanted).spell(bucket, fold(key.as_str().trim_start()) + "/", place);
+    /// Looks for the keys that are spelled like that of the record at this place, or that are in such a folder. A key that
+    /// is absent may have meant a folder.
+    pub(super) fn spell(&mut self, bucket: BucketId, key: &ObjectKey, is_absent: bool, place: u32) {
+        let (wanted, folded) = (
+            Arc::make_mut(&mut self.wanted),
+            fold(key.as_str().trim_start()),
+        );
+        if is_absent || key.as_str().ends_with('/') {
+            wanted.spell(bucket, format!("{folded}/"), place);
+        }
+        wanted.spell(bucket, folded, place);
     }
 
     pub(super) fn add(

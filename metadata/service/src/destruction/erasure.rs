@@ -58,6 +58,9 @@ impl Destructions {
                 let mark = self.objects.make_mark(due.at, (bucket, &key), &head, &[]);
                 self.objects.leave_mark(mark.await?).await?;
                 let (object, version) = (HashedObject::new(bucket, &key), head.version);
+                self.transfers
+                    .seek_copy(due.at, (bucket, &key), version)
+                    .await?;
                 if is_in_bucket {
                     self.propose_erasure(EraseStep::Remove { object, version })
                         .await?;

@@ -11,6 +11,7 @@ use messages::resolution::Fate;
 use messages::takedown::{ListEntry, ListedSum, PAGE_BYTES, PAGE_ENTRIES, SumFinding};
 use metadata_core::keyring::targets::{DestroyedTarget, EqualVersions, NamedTargets};
 use metadata_state::command::{DestructionCommand, ListCommand};
+use metadata_state::feature_level;
 use metadata_state::queries::copies::is_alive;
 use metadata_state::queries::erasure::equals::WalkPosition;
 use metadata_state::queries::erasure::heads_of;
@@ -39,6 +40,8 @@ pub(super) struct Remains {
     next: Option<WalkPosition>,
     equal: BTreeMap<u32, EqualVersions>,
     keys: BTreeSet<(BucketId, ObjectKey)>,
+    /// Below that feature level, the erasures note no copies, and some names alone would mislead.
+    has_names: bool,
     names: StayingNames,
     /// The records for which the erasures have noted names themselves, and the versions that they have told of.
     with_names: BTreeSet<u32>,
@@ -135,6 +138,9 @@ impl Destructions {
         record: &mut DestroyedTarget,
     ) -> Result<(), MetadataError> {
         record.equal = remains.equal.get(&at.1).cloned().unwrap_or_default();
+        if !remains.has_names {
+            return Ok(());
+        }
         let mut all = remains.names.of(at.1);
         if remains.with_names.contains(&at.1) {
             all = self
@@ -157,11 +163,13 @@ impl Destructions {
                 Remains {
                     number,
                     next: Some(WalkPosition::default()),
+                    has_names: feature_level::of_namespace(store)?
+                        >= feature_level::NAMED_TAKEDOWNS,
                     ..Remains::default()
                 },
             );
             for (.., it) in noted {
-                remains.buckets.insert(it.at.1, it.bucket);
+                remains.buckets.entry(it.at.1).or_insert(it.bucket);
                 // A shard that is left has not had the member, or is outstanding itself.
                 erased.extend((it.member.is_none() || !is_alive(store, it.version)?).then_some(it));
             }
@@ -234,10 +242,8 @@ impl Remains {
     fn spell(&mut self, index: u32, target: &DestructionTarget) {
         if let Some((key, _)) = target.record() {
             self.keys.insert((target.bucket(), key.clone()));
-            self.sought.spell(target.bucket(), key, index);
-            if target.versions() == [ELSEWHERE] {
-                self.sought.spell_folder(target.bucket(), key, index);
-            }
+            let is_absent = target.versions() == [ELSEWHERE];
+            self.sought.spell(target.bucket(), key, is_absent, index);
         }
     }
 

@@ -149,6 +149,36 @@ impl Transfers {
         Ok(Some(subject))
     }
 
+    /// Notes a version that is about to be erased, if it is a copy of a record with a deleted version. Only its copies tell
+    /// which bytes that had.
+    pub(crate) async fn seek_copy(
+        &self,
+        at: (u64, u32),
+        (bucket, key): (BucketId, &ObjectKey),
+        version: VersionId,
+    ) -> Result<(), MetadataError> {
+        if !self
+            .core
+            .read(move |store| lacks_notes(store, at, version))
+            .await?
+        {
+            return Ok(());
+        }
+        let copy = ApprovedVersion {
+            at,
+            object: (bucket, key.clone()),
+            member: None,
+            version,
+        };
+        match self.subject(&copy).await? {
+            Some(subject) => {
+                self.add_site_secret(&row_name(SiteSecret::SOUGHT, at, version), &subject)
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+
     /// For a version that the erasure has seen itself.
     pub(crate) async fn forget_held(
         &self,
@@ -246,6 +276,25 @@ pub(crate) fn sums_of(object: &Attributes) -> Vec<String> {
 
 fn row_name(kind: &str, (number, index): (u64, u32), version: VersionId) -> String {
     format!("{}{index}/{version}", SiteSecret::group(kind, number))
+}
+
+/// Whether a version of the record at this place has no note, and neither has this copy.
+fn lacks_notes(store: &Store, at: (u64, u32), copy: VersionId) -> Result<bool, StoreError> {
+    let is_noted =
+        |version| SITE_SECRETS.contains(store, &row_name(SiteSecret::SOUGHT, at, version));
+    if feature_level::of_namespace(store)? < feature_level::NAMED_TAKEDOWNS || is_noted(copy)? {
+        return Ok(false);
+    }
+    let Some(row) = DESTRUCTIONS.get(store, &at.0)? else {
+        return Ok(false);
+    };
+    let record = targets_from(store, &row, at.1).next().transpose()?;
+    for &version in record.iter().flat_map(|(_, it)| it.versions()) {
+        if !is_noted(version)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn names_of(store: &Store, kind: &str) -> Result<Vec<String>, StoreError> {

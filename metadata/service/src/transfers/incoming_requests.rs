@@ -6,11 +6,11 @@ use super::{REQUESTS_AT_ONCE, Transfers};
 use crate::side_by_side::side_by_side;
 use messages::destruction::DestructionTarget;
 use messages::letters::{ErasureAnswer, ErasureRequest};
-use messages::metadata::MetadataError;
+use messages::metadata::{MetadataError, WallTime};
 use messages::records::{MAX_RECORD_VERSIONS, RecordState};
 use messages::sites::RequestedErasure;
-use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::record_versions::record_versions;
+use metadata_state::queries::erasure::{has_objects_under, heads_of};
 use metadata_state::queries::transfers::site_of;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{ERASURE_OUTCOMES, HeadRow, MIRRORS, RECEIVED, SiteSecret};
@@ -49,7 +49,7 @@ impl IncomingRequest {
 }
 
 enum RequestState {
-    /// A destruction has to name these versions.
+    /// A destruction has to name these versions. None: it has to name the folder.
     Open(Vec<VersionId>),
     /// A destruction or a transfer is under way.
     Undecided,
@@ -272,6 +272,20 @@ impl Transfers {
                     .all(|(id, _)| running.named.target.versions().contains(id)))
         {
             return Ok(RequestState::Undecided);
+        }
+        if request.key.as_str().ends_with('/') && request.record.length == 0 {
+            // The other site cannot name the keys that only this one still has.
+            let before = request
+                .before
+                .unwrap_or(WallTime(incoming.signed.saturating_mul(1000)));
+            let folder = (bucket, request.key.clone());
+            if self
+                .core
+                .read(move |store| has_objects_under(store, &folder, before))
+                .await?
+            {
+                return Ok(RequestState::Open(Vec::new()));
+            }
         }
         let (at, key) = (last.map(|it| it.at), request.key.clone());
         let taken = last.map_or(&[][..], |it| it.named.target.versions());

@@ -85,7 +85,7 @@ impl Resolver {
         for it in contents.known.iter().filter(|it| it.version != ELSEWHERE) {
             let is_chosen = versions.contains(&it.version);
             if is_chosen || is_locating {
-                self.unsought.push((at, it.version));
+                self.unsought.push((at, bucket, key.clone(), it.version));
             }
             let fate = match (&it.state, is_chosen) {
                 (RecordState::Stored { .. }, true) => fate,
@@ -95,6 +95,9 @@ impl Resolver {
                 // The walk finds the other stored contents.
                 (RecordState::Stored { .. } | RecordState::Erased { .. }, _) => continue,
             };
+            if fate == Fate::Deleted && self.origins[at].record.member.is_none() {
+                self.known_by_copies.insert(at);
+            }
             if fate == Fate::OtherContent {
                 self.follow_later(at, vec![it.version], Fate::OtherCopy);
             }
@@ -119,13 +122,19 @@ impl Resolver {
     pub(super) fn add_record(&mut self, origin: Origin, versions: &BTreeSet<VersionId>) -> usize {
         let (at, record) = (self.origins.len(), &origin.record);
         if !self.records.contains_key(record) {
-            self.sought
-                .spell(record.bucket, &record.key, super::related::place(at));
+            let is_absent = versions.contains(&ELSEWHERE);
+            self.sought.spell(
+                record.bucket,
+                &record.key,
+                is_absent,
+                super::related::place(at),
+            );
         }
         self.records
             .entry(record.clone())
             .or_default()
             .extend(versions);
+        self.selected += versions.len();
         self.origins.push(origin);
         at
     }

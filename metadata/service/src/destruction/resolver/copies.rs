@@ -161,6 +161,9 @@ impl Resolver {
                 // The steward knows the key of the record, and nothing else of that bucket.
                 name.key = Some(key).filter(|it| *it == self.origins[copy.origin].record.key);
                 name.stored = None;
+            } else if copy.fate == Fate::Copy && self.known_by_copies.contains(&copy.origin) {
+                self.unsought
+                    .push((copy.origin, copy.bucket, key, copy.version));
             }
             self.note(copy.version, name);
         }

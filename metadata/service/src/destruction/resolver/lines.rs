@@ -1,7 +1,7 @@
 //! Selects what the lines of a list name: keys in each Unicode form, folders, and the objects with a sum.
 
 use super::contents::Contents;
-use super::related::place;
+
 use super::{Origin, Record, Resolver};
 use crate::destruction::findings::check_member;
 use crate::side_by_side::side_by_side;
@@ -17,7 +17,7 @@ use metadata_state::tables::{LIST, LIST_ENTRIES};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use types::folded_name::fold;
-use types::spelling::unicode_forms;
+use types::spelling::{composed, unicode_forms};
 use types::{BucketId, ObjectKey, VersionId};
 
 /// A record that a line names, with the versions that it names.
@@ -48,6 +48,9 @@ impl Resolver {
                 Err(why) => self.refuse(in_line(number, &why)),
             }
         }
+        // A line may be there many times.
+        let mut seen = BTreeSet::new();
+        keys.retain(|(it, wanted)| seen.insert((it.record.clone(), wanted.clone())));
         self.select_keys(&keys).await?;
         self.select_folders(folders).await?;
         self.select_sums().await?;
@@ -129,7 +132,9 @@ impl Resolver {
     }
 
     async fn select_keys(&mut self, all: &[Asked]) -> Result<(), MetadataError> {
+        let mut absent = Vec::new();
         for some in all.chunks(PAGE_ENTRIES) {
+            self.check_size()?;
             let found = side_by_side(some, |it| self.in_each_form(it)).await?;
             for ((origin, wanted), forms) in some.iter().zip(found) {
                 let mut is_found = false;
@@ -148,8 +153,11 @@ impl Resolver {
                     );
                     self.refuse(in_line(origin.line, &why));
                 }
-                self.add_absent(origin.clone(), forms.iter().any(|it| it.1.is_elsewhere()));
+                absent.push((origin.clone(), forms.iter().any(|it| it.1.is_elsewhere())));
             }
+        }
+        for (origin, is_elsewhere) in absent {
+            self.add_absent(origin, is_elsewhere);
         }
         Ok(())
     }
@@ -166,14 +174,33 @@ impl Resolver {
         Ok(all)
     }
 
-    /// The receipt names it too, and other sites are asked for it. It may have meant a folder.
+    /// The receipt names it too, and other sites are asked for it.
     fn add_absent(&mut self, origin: Origin, is_elsewhere: bool) {
         let Record { bucket, key, .. } = origin.record.clone();
         if self.records.contains_key(&origin.record) {
             return;
         }
         let at = self.add_record(origin, &BTreeSet::from([ELSEWHERE]));
-        self.sought.spell_folder(bucket, &key, place(at));
+
+        // A folder without a marker is found if a key in it is.
+        let has_keys = |folder: ObjectKey| {
+            let first = Record {
+                bucket,
+                key: folder.clone(),
+                member: None,
+            };
+            let mut later = self
+                .records
+                .range(first..)
+                .map(|it| it.0)
+                .filter(|it| it.key != key);
+            later.next().is_some_and(|it| {
+                it.bucket == bucket && it.key.as_str().starts_with(folder.as_str())
+            })
+        };
+        if is_folder(&key) && forms(&key).into_iter().any(has_keys) {
+            return;
+        }
         let fate = if is_elsewhere {
             Fate::Elsewhere
         } else {
@@ -182,10 +209,17 @@ impl Resolver {
         self.unfound.push(self.name(fate, at, bucket, &key));
     }
 
-    async fn select_folders(&mut self, folders: Vec<Origin>) -> Result<(), MetadataError> {
+    async fn select_folders(&mut self, mut folders: Vec<Origin>) -> Result<(), MetadataError> {
+        // A folder inside another one adds nothing.
+        folders.sort_by_cached_key(|it| (it.record.bucket, composed(it.record.key.as_str())));
+        folders.dedup_by(|inner, outer| {
+            let [inner_key, outer_key] =
+                [&inner, &outer].map(|it| composed(it.record.key.as_str()));
+            inner.record.bucket == outer.record.bucket && inner_key.starts_with(&outer_key)
+        });
         let mut holders = BTreeMap::new();
         for folder in folders {
-            let (bucket, first) = (folder.record.bucket, self.origins.len());
+            let bucket = folder.record.bucket;
             if !holders.contains_key(&bucket) {
                 holders.insert(bucket, self.with_its_forks(bucket).await?);
             }
@@ -201,10 +235,9 @@ impl Resolver {
                     }
                 }
             }
-            let key = folder.record.key.clone();
-            if first < self.origins.len() {
-                self.sought.spell_folder(bucket, &key, place(first));
-            } else {
+            // The folder is a record too, with or without a marker. So the receipt and the other sites know of it.
+            if !self.records.contains_key(&folder.record) {
+                let key = folder.record.key.clone();
                 let is_elsewhere = self.contents(bucket, &key, &[]).await?.is_elsewhere();
                 self.add_absent(folder, is_elsewhere);
             }
@@ -220,6 +253,7 @@ impl Resolver {
     ) -> Result<bool, MetadataError> {
         let (bucket, mut after) = (folder.record.bucket, None);
         loop {
+            self.check_size()?;
             let prefix = folder.record.key.clone();
             let read = move |store: &Store| keys_under(store, holder, &prefix, after);
             let (keys, next) = self.destructions.core.read(read).await?;
@@ -265,7 +299,8 @@ impl Resolver {
         let (mut unfound, mut next) = (self.sums.clone(), Some(Default::default()));
         // Whatever has got a sum since the request is not in it.
         let is_review = matches!(self.purpose, Purpose::Review { .. });
-        while next.is_some() && self.records.len() <= super::MAX_NAMES {
+        while next.is_some() {
+            self.check_size()?;
             let not_checked = &mut self.outcome.not_checked;
             let found = self
                 .destructions
@@ -298,9 +333,7 @@ impl Resolver {
                 }
             }
         }
-        if next.is_some() {
-            self.refuse("too many objects have these sums; split the list up".to_owned());
-        }
+
         for (ListedSum { sum, bucket }, line) in unfound {
             self.unfound.push(ResolvedName {
                 line,

@@ -54,7 +54,15 @@ struct Resolver {
     /// The lines that have led to no object version.
     unfound: Vec<ResolvedName>,
     unfollowed: Vec<copies::Unfollowed>,
-    unsought: Vec<(usize, VersionId)>,
+    /// Object versions whose equals are not sought yet, each with its origin.
+    unsought: Vec<(usize, BucketId, ObjectKey, VersionId)>,
+    /// The origins with a deleted version. Only its copies tell which bytes it had.
+    known_by_copies: BTreeSet<usize>,
+    /// The records that the present walk has added.
+    just_added: BTreeSet<Record>,
+    /// How many object versions are selected, and how many names are noted.
+    selected: usize,
+    noted: usize,
     classes: related::Classes,
     sought: Sought,
     /// The list that a steward hands on.
@@ -101,6 +109,10 @@ async fn resolve(
         unfound: Vec::new(),
         unfollowed: Vec::new(),
         unsought: Vec::new(),
+        known_by_copies: BTreeSet::new(),
+        just_added: BTreeSet::new(),
+        selected: 0,
+        noted: 0,
         classes: related::Classes::default(),
         saved: Vec::new(),
         outcome: ResolvedOutcome::default(),
@@ -131,6 +143,16 @@ impl Resolver {
     /// Only the first refusal is told.
     fn refuse(&mut self, why: String) {
         self.outcome.refusal.get_or_insert(why);
+    }
+
+    /// Ends the work once no list could hold it.
+    fn check_size(&self) -> Result<(), MetadataError> {
+        match self.selected > MAX_NAMES {
+            true => Err(MetadataError::TransferRefused(format!(
+                "the list comes to more than {MAX_NAMES} object versions; split it up"
+            ))),
+            false => Ok(()),
+        }
     }
 
     fn has_time(&mut self) -> bool {
@@ -172,9 +194,13 @@ impl Resolver {
 
     /// Of several ways to one object version, the one by which it goes counts.
     fn note(&mut self, version: VersionId, mut name: ResolvedName) {
-        if self.names.len() >= MAX_NAMES && !self.names.contains_key(&version) {
-            self.outcome.is_cut_short = true;
-            return;
+        let members = self.names.get(&version);
+        if !members.is_some_and(|it| it.contains_key(&name.member)) {
+            if self.noted == MAX_NAMES {
+                self.outcome.is_cut_short = true;
+                return;
+            }
+            self.noted += 1;
         }
         if name.id.is_some_and(|it| self.buckets.may_list(it)) {
             name.versions = vec![version];

@@ -39,7 +39,9 @@ impl Resolver {
         // What is selected now is sought in the next round.
         let (sought, before) = (self.sought.clone(), self.origins.len());
         let mut next = Some(Default::default());
+        self.just_added.clear();
         while next.is_some() && self.has_time() {
+            self.check_size()?;
             let mut found = self
                 .destructions
                 .next_matches(&sought, &mut next, &mut 0)
@@ -90,10 +92,19 @@ impl Resolver {
 
     async fn seek_selected(&mut self) -> Result<(), MetadataError> {
         for some in std::mem::take(&mut self.unsought).chunks(PAGE_ENTRIES) {
-            let versions = Vec::from_iter(some.iter().flat_map(|&(origin, version)| {
-                let record = self.target(&self.origins[origin].record, vec![version]);
-                ApprovedVersion::all_of((0, place(origin)), &record)
-            }));
+            let versions =
+                Vec::from_iter(some.iter().flat_map(|(origin, bucket, key, version)| {
+                    let member = self.origins[*origin].record.member.clone();
+                    let record = Record {
+                        bucket: *bucket,
+                        key: key.clone(),
+                        member,
+                    };
+                    ApprovedVersion::all_of(
+                        (0, place(*origin)),
+                        &self.target(&record, vec![*version]),
+                    )
+                }));
             let found =
                 side_by_side(&versions, |it| self.destructions.transfers.subject(it)).await?;
             let mut subjects = Vec::from_iter(found.into_iter().flatten());
@@ -130,7 +141,10 @@ impl Resolver {
                 member: member.clone(),
             };
             // A listed key is spelled like its folder, and like its other Unicode form.
-            if fate == Fate::Similar && self.records.contains_key(&own) {
+            if fate == Fate::Similar
+                && self.records.contains_key(&own)
+                && !self.just_added.contains(&own)
+            {
                 fate = Fate::OtherContent;
             }
             if !self.is_taken(object.head.version, member.as_ref()) {
@@ -149,6 +163,9 @@ impl Resolver {
             },
             number,
         ) = (origin.record.clone(), origin.line);
+        if !self.records.contains_key(&origin.record) {
+            self.just_added.insert(origin.record.clone());
+        }
         let is_selected = self
             .select(origin, Fate::Added, contents, &[version])
             .is_some();

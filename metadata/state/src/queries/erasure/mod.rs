@@ -14,7 +14,7 @@ use crate::tables::{
     TableKey, UPLOADS, escape, prefix_end,
 };
 use messages::copies::{CopiedObject, KeySearch};
-use messages::metadata::ObjectVersion;
+use messages::metadata::{ObjectVersion, WallTime};
 use std::collections::BTreeSet;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
@@ -142,6 +142,27 @@ pub fn keys_under(
         .filter(is_due)
         .collect();
     Ok((keys, next))
+}
+
+/// Whether a folder has an object version from before a time, apart from its marker.
+///
+/// # Errors
+/// When the store is broken.
+pub fn has_objects_under(
+    rows: &impl Rows,
+    (bucket, folder): &(BucketId, ObjectKey),
+    before: WallTime,
+) -> Result<bool, StoreError> {
+    let mut after = Some(folder.clone());
+    while after.is_some() {
+        let (heads, next) = heads_after(rows, *bucket, folder.as_str(), after)?;
+        let mut heads = heads.iter().filter_map(|(_, head)| head.as_ref());
+        if heads.any(|it| !it.is_note() && it.modified < before) {
+            return Ok(true);
+        }
+        after = next;
+    }
+    Ok(false)
 }
 
 /// Uploads and delete markers have no head.

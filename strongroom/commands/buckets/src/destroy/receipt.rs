@@ -180,7 +180,14 @@ fn list_rows(receipt: &DestructionReceipt, names: &KnownNames<'_>) -> Vec<Vec<St
     add("list", list.digest.clone());
     add(
         "records here",
-        totals(receipt.findings.iter().map(|it| it.outcome).collect()),
+        totals(
+            receipt
+                .findings
+                .iter()
+                .filter(|it| !is_bare_folder(it))
+                .map(|it| it.outcome)
+                .collect(),
+        ),
     );
     if list.sums > 0 {
         add(
@@ -196,6 +203,11 @@ fn list_rows(receipt: &DestructionReceipt, names: &KnownNames<'_>) -> Vec<Vec<St
         );
     }
     rows
+}
+
+/// A listed folder without a marker. It erases nothing itself.
+fn is_bare_folder(finding: &TargetFinding) -> bool {
+    finding.target.is_folder() && finding.outcome == TargetOutcome::NotFound
 }
 
 /// Nobody has looked whether the member was gone afterwards, or had ever been there.
@@ -243,6 +255,9 @@ fn finding_rows(finding: &TargetFinding, names: &KnownNames<'_>) -> Vec<Vec<Stri
             format!("; object versions, with copies: {erased}")
         }
         TargetOutcome::Erased => String::new(),
+        TargetOutcome::NotFound if is_bare_folder(finding) => {
+            "; it has no marker, and each key that was in it is a record of its own".to_owned()
+        }
         TargetOutcome::NotFound if target.versions() == [ELSEWHERE] => {
             "; this cluster had nothing under the key".to_owned()
         }
@@ -258,7 +273,11 @@ fn finding_rows(finding: &TargetFinding, names: &KnownNames<'_>) -> Vec<Vec<Stri
         Some(answer) => format!("the site {} {answer}", it.site),
         None => format!("OUTSTANDING at the site {}: it has not answered", it.site),
     });
-    let first = vec![finding.outcome.to_string(), format!("{target}{detail}")];
+    let outcome = match is_bare_folder(finding) {
+        true => "folder".to_owned(),
+        false => finding.outcome.to_string(),
+    };
+    let first = vec![outcome, format!("{target}{detail}")];
     let further = stays
         .chain(sites)
         .map(|text| vec![String::new(), format!("  {text}")]);

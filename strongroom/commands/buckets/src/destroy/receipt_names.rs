@@ -11,6 +11,7 @@ use types::{BucketId, BucketName, VersionId};
 pub(super) struct KnownNames<'r> {
     buckets: BTreeMap<BucketId, &'r BucketName>,
     versions: BTreeMap<VersionId, &'r ResolvedName>,
+    has_more: bool,
 }
 
 impl<'r> KnownNames<'r> {
@@ -39,7 +40,12 @@ impl<'r> KnownNames<'r> {
                 versions.extend(name.versions.iter().map(|it| (*it, name)));
             }
         }
-        Self { buckets, versions }
+        let has_more = receipt.findings.iter().any(|it| it.has_more_names);
+        Self {
+            buckets,
+            versions,
+            has_more,
+        }
     }
 
     pub(super) fn bucket(&self, id: BucketId) -> String {
@@ -51,6 +57,13 @@ impl<'r> KnownNames<'r> {
 
     /// What stands below a target.
     pub(super) fn lines(&self, finding: &TargetFinding) -> Vec<String> {
+        let member = finding.target.record().and_then(|(_, member)| member);
+        let line = |it: &ResolvedName| {
+            line(&ResolvedName {
+                member: member.cloned(),
+                ..it.clone()
+            })
+        };
         let mut lines = Vec::from_iter(finding.names.iter().map(line));
         let named = BTreeSet::from_iter(finding.names.iter().flat_map(|it| &it.versions));
         for it in finding
@@ -82,7 +95,8 @@ impl<'r> KnownNames<'r> {
             BTreeSet::from_iter(wanted.map(|it| (it.id, &it.key))).len()
         };
         let totals = format!(
-            "{} erased with the records, {} left",
+            "{}{} erased with the records, {} left",
+            if self.has_more { "at least " } else { "" },
             count(Fate::goes),
             count(Fate::stays)
         );

@@ -373,7 +373,7 @@ pub fn begin_command(after_ms: u64, targets: &[DestructionTarget]) -> String {
     versions.extend(
         targets
             .iter()
-            .any(DestructionTarget::is_inexact)
+            .any(|it| it.is_inexact() && !it.is_folder())
             .then(|| "VERSION".to_owned()),
     );
     if !versions.is_empty() {
