@@ -58,7 +58,11 @@ def halls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Halls]:
         fill(a, "large", {})
         for key, (checksum, mib) in UPLOADS.items():
             in_parts(a, key, LARGE, checksum, mib)
-        words = [f"--erase plain/{it}" for it in own] + [f"--erase large/{it}" for it in UPLOADS]
+        for bucket in ("origin", "moved"):
+            a.s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
+            put(a, f"{bucket}/record", RECORD[3:])
+        words = ["--erase moved/record"]
+        words += [f"--erase plain/{it}" for it in own] + [f"--erase large/{it}" for it in UPLOADS]
         a.both(f"{BEGIN} --after 1h {' '.join(words)} --erase-member plain/0.tar 2.jpg")
         a.s3.delete_object(Bucket="plain", Key="deleted")
         end_waiting_time(a)
@@ -77,7 +81,7 @@ def halls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Halls]:
 
 
 def test_the_receipt_declares_a_mark_for_each_object_with_bytes(halls: Halls) -> None:
-    assert re.search(r"(?m)^marks +8 keyed marks", receipt(halls[0])[0])
+    assert re.search(r"(?m)^marks +9 keyed marks", receipt(halls[0])[0])
 
 
 def test_every_kind_of_write_is_refused_also_after_a_restart(halls: Halls) -> None:
@@ -158,6 +162,14 @@ def test_an_import_goes_on_and_brings_a_record_back_only_on_the_record(halls: Ha
     (asked,) = (it for it in report if "asks to bring back an erased record" in it)
     assert "steward" in asked
     assert any("PutObject" in it and "RecordErased" in it for it in report)
+
+
+def test_a_record_that_is_left_out_does_not_lock_its_correction(halls: Halls) -> None:
+    a, _ = halls
+    a.s3.put_object_legal_hold(Bucket="origin", Key="record", LegalHold={"Status": "ON"})
+    put(a, "moved/record", b"corrected")
+    assert "left out" in a.run("strongroom dataset import s3://origin s3://moved")
+    assert "ObjectLockLegalHoldStatus" not in a.s3.head_object(Bucket="moved", Key="record")
 
 
 def test_a_deleted_bucket_takes_its_marks_along(halls: Halls) -> None:

@@ -10,6 +10,7 @@ use crate::source::{Scan, Source};
 use crate::spool::{Records, Sorted, Spool};
 use crate::workers::{run_all, with_progress};
 use anyhow::Result;
+use std::collections::HashSet;
 use types::ObjectKey;
 
 /// What all rounds of an import share.
@@ -38,6 +39,8 @@ pub(super) struct Round {
     unknown: Sorted<String>,
     /// The SHA-256 of each file that the bucket has now.
     arrived: Sorted<String>,
+    /// The names of erased records. What the bucket has under them is not the source's file.
+    erased: HashSet<String>,
 }
 
 #[derive(Default)]
@@ -91,7 +94,7 @@ impl Import<'_> {
         with_progress(&transfer.done_bytes, scan.bytes, || {
             run_all(jobs, self.jobs, |batch| transfer.take(batch))
         })?;
-        let (totals, arrived) = transfer.finish()?;
+        let (totals, arrived, erased) = transfer.finish()?;
         Ok(Round {
             files: scan.files,
             bytes: scan.bytes,
@@ -103,6 +106,7 @@ impl Import<'_> {
             leftover_count: batches.leftover_count,
             unknown: scan.unknown,
             arrived,
+            erased,
         })
     }
 
@@ -167,9 +171,10 @@ impl Round {
         Ok(self.leftovers.iter()?.map(with_reason))
     }
 
-    /// The files that the bucket has now.
+    /// The source's files that the bucket has now.
     pub(super) fn arrived_names(&self) -> Result<impl Iterator<Item = Result<String>> + Send> {
-        Ok(self.arrived.iter()?.map(|file| Ok(file?.0)))
+        let names = self.arrived.iter()?.map(|file| Ok(file?.0));
+        Ok(names.filter(|name| !name.as_ref().is_ok_and(|it| self.erased.contains(it))))
     }
 
     /// Notes where a bucket or a version differs from what this round has left in the bucket.

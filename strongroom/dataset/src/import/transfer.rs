@@ -63,6 +63,8 @@ pub(super) struct Transfer<'a> {
     results: Mutex<(Totals, Spool<String>)>,
     /// The names of the erased records that are brought back.
     returning: Mutex<HashSet<String>>,
+    /// Those that are left out.
+    left_out: Mutex<HashSet<String>>,
 }
 
 enum Outcome {
@@ -103,13 +105,14 @@ impl<'a> Transfer<'a> {
             done_bytes: AtomicU64::new(0),
             results,
             returning: Mutex::default(),
+            left_out: Mutex::default(),
         })
     }
 
-    pub(super) fn finish(self) -> Result<(Totals, Sorted<String>)> {
+    pub(super) fn finish(self) -> Result<(Totals, Sorted<String>, HashSet<String>)> {
         let (mut totals, arrived) = self.results.into_inner();
         totals.with_own_tags = self.attributes.with_own_tags.into_inner();
-        Ok((totals, arrived.finish()?))
+        Ok((totals, arrived.finish()?, self.left_out.into_inner()))
     }
 
     pub(super) fn take(&self, jobs: Vec<Job>) -> Result<()> {
@@ -180,6 +183,7 @@ impl<'a> Transfer<'a> {
                 self.done_bytes.fetch_add(job.file.length, Relaxed);
                 let (totals, arrived) = &mut *self.results.lock();
                 totals.erased_files += 1;
+                self.left_out.lock().insert(name.clone());
                 // What the bucket has under this key stays.
                 return stored
                     .map_or(Ok(()), |it| arrived.push(name.clone(), &it))
