@@ -41,7 +41,6 @@ mod workers;
 
 use anyhow::{Context, Result};
 use clap::Subcommand;
-use cli::client::label_names::composed;
 use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
 use cli::output::display::{size, table};
@@ -57,6 +56,7 @@ use source::{Source, SourceOptions};
 use staging::Staging;
 use std::path::PathBuf;
 use transfer::{equality, failover, from_media, mirror, replication, to_media};
+use types::spelling::composed;
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -8,7 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 use types::label::ParseLabelError;
 use types::label_catalogue::ParseNamesError;
-pub use types::spelling::{composed, decomposed};
+use types::spelling::composed;
 use types::{Label, LabelCatalogue};
 
 /// A label on a command line.

@@ -4,7 +4,6 @@ use super::Options;
 use super::holder::Holder;
 use super::sts::{self, Answer, Field, Offer};
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use cli::client::label_names::composed;
 use host::stdout::write_line;
 use host::terminal::printable;
 use host::typed_secret;
@@ -12,6 +11,7 @@ use messages::sign_in::LoginMethod;
 use s3_endpoint::{LoginStore, is_bad_certificate};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::time::{Duration, Instant};
+use types::spelling::composed;
 use zeroize::Zeroizing;
 
 const MAX_LINE_BYTES: usize = 4096;

@@ -1,11 +1,11 @@
 //! Whose a login is, and what it may do. Neither changes under a running job: its ranks would lose their data, or write
 //! what they hold to a lower label. This module does no I/O.
 
-use cli::client::label_names::composed;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;
 use types::label_catalogue::fold;
+use types::spelling::composed;
 
 /// Enough to tell a person's own logins apart. A fingerprint is no secret, and proves nothing.
 const FINGERPRINT_BYTES: usize = 8;
