@@ -330,8 +330,9 @@ impl Transfers {
         let (object, length) = ((bucket, request.key.clone()), request.record.length);
         let before = request.before;
         let of_length = move |store: &Store| -> Result<Vec<HeadRow>, StoreError> {
-            let is_other =
-                |head: &HeadRow| before.is_none() && head.length.get() != length || head.is_note();
+            let is_other = |head: &HeadRow| {
+                (before.is_none() || length > 0) && head.length.get() != length || head.is_note()
+            };
             heads_of(store, &object)
                 .filter(|head| !head.as_ref().is_ok_and(is_other))
                 .collect()

@@ -8,7 +8,8 @@ use messages::letters::ErasureRequest;
 use messages::metadata::{MetadataError, RecordIdentity, WallTime};
 use messages::records::SiteFinding;
 use metadata_state::queries::copies::SentCopy;
-use metadata_state::tables::SiteSecret;
+use metadata_state::store::Store;
+use metadata_state::tables::{NAMED_KEYS, SiteSecret};
 use types::id::VersionId;
 use types::name::ObjectKey;
 
@@ -33,9 +34,16 @@ impl Transfers {
         let sought = SiteSecret::group(SiteSecret::SOUGHT, at.0);
         let source = self.site_secrets::<Subject>(format!("{sought}{}/{}", at.1, unseen.of));
         let source = source.await?.pop().map(|(.., it)| it);
-        // Only an MD5 is sure to be the copy's ETag, too. Otherwise the site is asked for what the key had by the approval.
-        let is_exact =
-            copy.is_whole && (source.as_ref()).is_some_and(|it| it.sums.contains(&it.record.etag));
+        // Only an MD5 is sure to be the copy's ETag too, unless the copy got a named key. Otherwise the site is asked for what
+        // the key had with this length by the approval.
+        let named_key = |store: &Store| NAMED_KEYS.scan(store, &[]).next().transpose();
+        let is_exact = (source.as_ref()).is_some_and(|it| it.sums.contains(&it.record.etag))
+            && self.core.read(named_key).await?.is_none();
+        // A request without a length would also take whatever else that key has had.
+        let key = unseen
+            .key
+            .clone()
+            .filter(|_| copy.is_whole && source.is_some());
         let record = source.map(|it| it.record).unwrap_or_default();
         let sites = match unseen.key.clone() {
             Some(key) => {
@@ -66,7 +74,7 @@ impl Transfers {
             {
                 continue;
             }
-            let Some(key) = unseen.key.clone() else {
+            let Some(key) = key.clone() else {
                 // No request can name it, so it stays outstanding in the receipt.
                 let never = StoredAnswer {
                     index: at.1,
@@ -82,7 +90,10 @@ impl Transfers {
                 member: unseen.member.clone(),
                 record: match is_exact {
                     true => record.clone(),
-                    false => RecordIdentity::default(),
+                    false => RecordIdentity {
+                        length: record.length,
+                        ..RecordIdentity::default()
+                    },
                 },
                 destruction: at.0,
                 under_way: 0,

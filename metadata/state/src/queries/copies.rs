@@ -41,6 +41,9 @@ pub struct CopySearch {
     /// Copies whose own copies are pending or read. Parts of several objects may lead to the same one.
     #[serde(skip)]
     followed: BTreeSet<VersionId>,
+    /// Those of them that have other bytes too, or only some.
+    #[serde(skip)]
+    partial: BTreeSet<VersionId>,
     #[serde(skip)]
     found: BTreeMap<BucketId, BucketName>,
     /// Only for a record: the object versions in those buckets.
@@ -63,7 +66,7 @@ pub struct CopySearch {
 pub struct SentCopy {
     pub object: HashedObject,
     pub version: VersionId,
-    /// As in [`CopyRow`].
+    /// As in [`CopyRow`], for each copy on the way to it.
     pub is_whole: bool,
 }
 
@@ -190,7 +193,7 @@ impl CopySearch {
             return Ok(());
         };
         let mut records = COPIES.entries_between(rows, &range.from, &range.to);
-        let Some(((source, _, copy), row)) = records.next().transpose()? else {
+        let Some(((source, of, copy), row)) = records.next().transpose()? else {
             return Ok(());
         };
         let after = range.after;
@@ -213,6 +216,7 @@ impl CopySearch {
         if after > 0 && lowered(source.bucket)?.is_some_and(|at| (after..row.born).contains(&at)) {
             return Ok(());
         }
+        let is_whole = row.is_whole && !self.partial.contains(&of);
         let is_lowered = lowered(row.to.bucket)?.is_some_and(|at| at > row.born);
         if self.wanted == Wanted::All && self.ledger.include(rows, &source, &row)? {
             self.sent_buckets.insert(row.to.bucket);
@@ -220,7 +224,7 @@ impl CopySearch {
                 self.sent.push(SentCopy {
                     object: row.to,
                     version: copy,
-                    is_whole: row.is_whole,
+                    is_whole,
                 });
             }
         }
@@ -236,6 +240,9 @@ impl CopySearch {
             }
         }
         if was_copied(rows, &row.to, copy)? && self.followed.insert(copy) {
+            if !is_whole {
+                self.partial.insert(copy);
+            }
             self.push((row.to, copy).bytes(), row.born);
         }
         Ok(())
