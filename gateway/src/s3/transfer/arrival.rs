@@ -39,6 +39,7 @@ struct Warning {
     destruction: u64,
     /// If not, only the length is that of an erased record.
     is_certain: bool,
+    is_left_out: bool,
 }
 
 /// What becomes of an entry.
@@ -104,15 +105,25 @@ impl<'a> Arrivals<'a> {
                 .as_ref()
                 .map(|it| (it.is_whole(), it.ranges.len()))
         };
+        // A mark also matches the same bytes with another ETag. Its redacted shard keeps the other members.
+        let is_marked = |(note, _): &&Note| {
+            let is_by = |mark: MarkMatch| mark.destruction == destruction_of(note);
+            note.length == object.length && history.mark.is_some_and(is_by)
+        };
         let marked = history.mark.map(|mark| (note_for(object, mark), None));
         let certain = history
             .notes
             .iter()
             .filter(has_it)
             .max_by_key(|it| (lacks(it), it.1))
-            .or(marked
-                .as_ref()
-                .filter(|_| history.mark.is_some_and(|it| it.is_certain)));
+            .or_else(|| {
+                history
+                    .notes
+                    .iter()
+                    .filter(is_marked)
+                    .max_by_key(|it| (lacks(it), it.1))
+            })
+            .or(marked.as_ref());
         let stand_in = certain.filter(|_| !self.brings_back);
         // A shard can be read only from a version with a name. A note in its place would take the other members, too.
         if stand_in
@@ -121,9 +132,7 @@ impl<'a> Arrivals<'a> {
             let text = "a shard has a member that was erased here, and only an earlier state has the shard without it. Name that state with `strongroom dataset recall`, or erase the member at the sender, or pass --bring-back-erased";
             return Err(refused(text));
         }
-        if let Some((note, _)) = certain
-            .or(marked.as_ref())
-            .or(history.notes.iter().find(may_have_it))
+        if let Some((note, _)) = certain.or(history.notes.iter().find(may_have_it))
             && self
                 .warnings
                 .last()
@@ -132,7 +141,9 @@ impl<'a> Arrivals<'a> {
             self.warnings.push(Warning {
                 key: history.key.clone(),
                 destruction: destruction_of(note),
-                is_certain: certain.is_some(),
+                is_certain: history.notes.iter().any(|it| has_it(&it))
+                    || history.mark.is_some_and(|it| it.is_certain),
+                is_left_out: stand_in.is_some(),
             });
         }
         if let Some(note) = stand_in {
@@ -166,7 +177,7 @@ impl<'a> Arrivals<'a> {
         let told = |it: &Warning| {
             json!({
                 "key": shows_keys.then(|| it.key.as_str()), "destruction": it.destruction,
-                "certain": it.is_certain, "left_out": it.is_certain && !self.brings_back,
+                "certain": it.is_certain, "left_out": it.is_left_out,
             })
         };
         Ok(self.warnings.iter().map(told).collect())

@@ -315,7 +315,10 @@ impl Returned {
                 "has erased it here, or a member of it, so that is left out; --bring-back-erased stores it"
             }
             (true, false) => "has erased it here, and it is brought back",
-            (false, _) => {
+            (false, true) => {
+                "has erased a record with this key and length here, and no digest tells the two apart, so it is left out; --bring-back-erased stores it"
+            }
+            (false, false) => {
                 "has erased a record with this key and length here. This object is stored, and may be that record"
             }
         };
