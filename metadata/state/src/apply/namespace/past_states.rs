@@ -9,6 +9,7 @@
 //! those states end. So the cost follows the changes, and a bucket's versions stay few.
 
 use super::datasets;
+use crate::apply::transfers::destroyed;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::feature_level;
 use crate::queries::datasets::{storing_bucket, unnamed};
@@ -80,6 +81,10 @@ pub(super) fn remove_for_client(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult 
     };
     if (is_a_state || successor.is_some()) && is_to_be_destroyed(txn, id)? {
         return Err(TransferRefusal::AwaitsDestruction.into());
+    }
+    if is_to_be_destroyed(txn, id)? {
+        // The destruction will no longer find its identity.
+        destroyed::note_version(txn, id, &dataset)?;
     }
     let number = next_automatic_number(txn, bucket)?;
     let Some(row) = successor else {

@@ -66,6 +66,8 @@ pub(in crate::apply) fn delete(
             Ok(is_deleted && by_key::finish(txn, &object)?)
         }
         DestructionTarget::Bucket { id, .. } => {
+            // Also if its owner has deleted it during the waiting time.
+            destroyed::note_bucket(txn, *id)?;
             if !BUCKETS.contains(txn, id)? {
                 return Ok(true);
             }
@@ -73,14 +75,12 @@ pub(in crate::apply) fn delete(
             let named = named.take(MAX_DATASETS_REMOVED);
             let named: Vec<_> = named.collect::<Result<_, _>>()?;
             if !named.is_empty() {
-                destroyed::note_bucket(txn, *id)?;
                 for (_, row) in named {
                     datasets::drop(txn, row.dataset)?;
                 }
                 return Ok(false);
             }
             let is_empty = remove_next(txn, *id, target)?;
-            destroyed::note_bucket(txn, *id)?;
             if is_empty {
                 delete_bucket(txn, *id)?;
             }
