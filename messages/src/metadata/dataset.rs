@@ -17,7 +17,7 @@ pub struct DatasetSource {
     /// As in [`Dataset`]: that of the version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<DatasetIdentity>,
-    /// The revision at which the version was made. 0: not known.
+    /// The revision at which the version got its name. 0: not known.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub revision: u64,
 }

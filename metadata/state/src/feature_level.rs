@@ -242,6 +242,8 @@ pub const SENT_COPIES: u32 = 11;
 pub const DELETION_REVISIONS: u32 = 11;
 /// Receipts name the copies that went and the objects that stay. A request for a destruction keeps its reason and its list.
 pub const NAMED_TAKEDOWNS: u32 = 11;
+/// An earlier state that gets a name notes when, so that no earlier share of that name opens it.
+pub const NAMING_REVISIONS: u32 = 11;
 /// Audit trails are kept on the data disks.
 pub const TRAILS_ON_DISKS: u32 = 11;
 /// Buckets keep marks of erased records.

@@ -71,6 +71,7 @@ pub fn unnamed(bucket: &BucketRow, revision: u64, prefix: Option<ObjectKey>) -> 
         own: DatasetObjects::default(),
         identity: None,
         left_out: 0,
+        named: 0,
     }
 }
 
@@ -97,7 +98,7 @@ pub fn shown_bucket(rows: &impl Rows, id: BucketId) -> Result<Option<Bucket>, St
     Ok(found.map(|FoundDataset { dataset, source }| {
         let mut bucket = dataset.shown(id).as_bucket(source.bucket);
         if let Some(of) = &mut bucket.dataset {
-            of.revision = dataset.revision;
+            of.revision = dataset.revision.max(dataset.named);
         }
         bucket
     }))

@@ -46,6 +46,9 @@ pub struct DatasetRow {
     /// As in [`Dataset::left_out`].
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub left_out: u64,
+    /// The revision that gave an earlier state this name. 0: it is `revision`, or it was below feature level 11.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub named: u64,
 }
 
 /// What a data set version says about itself.

@@ -179,6 +179,7 @@ pub(super) fn rows(golden: &mut Samples) {
         own: OWN,
         identity: None,
         left_out: 0,
+        named: 0,
     };
     golden.check_row("dataset", &DATASETS, &VERSION, &dataset);
     let identified = DatasetRow {

@@ -94,6 +94,7 @@ pub(in crate::apply) fn name(
         own: DatasetObjects::default(),
         identity,
         left_out: 0,
+        named: 0,
     };
     put(txn, id, &dataset, &source.bucket.label);
     source.named = revision;
@@ -106,8 +107,12 @@ pub(super) fn insert(txn: &mut Txn<'_>, dataset: &DatasetRow) -> Result<BucketId
     let source = BUCKETS.get(txn, &dataset.source)?;
     let label = source.ok_or(StoreError::Damaged)?.bucket.label;
     let id = BucketId::new(allocate_ids(txn, NamespaceIdKind::Bucket, 1)?);
-    put(txn, id, dataset, &label);
-    next_revision(txn)?;
+    let mut dataset = dataset.clone();
+    let revision = next_revision(txn)?;
+    if feature_level::of_namespace(txn)? >= feature_level::NAMING_REVISIONS {
+        dataset.named = revision;
+    }
+    put(txn, id, &dataset, &label);
     Ok(id)
 }
 
