@@ -52,19 +52,22 @@ def halls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Halls]:
     with two_halls(tmp_path_factory.mktemp("halls")) as (a, b):
         a.run("strongroom settings set audit true")
         own = {"record": RECORD, "deleted": RECORD[1:], NAME: RECORD[2:], "empty": b""}
-        fill(a, "plain", own | {"0.tar": SAMPLES})
+        fill(a, "plain", own | {"0.tar": SAMPLES, "1.tar": SAMPLES + bytes(512), "early": b"early"})
         fill(a, "team", {})
         a.s3.copy_object(Bucket="team", Key="copy", CopySource="plain/record")
+        a.s3.copy_object(Bucket="team", Key="early", CopySource="plain/early")
+        a.s3.delete_object(Bucket="plain", Key="early")
         fill(a, "large", {})
         for key, (checksum, mib) in UPLOADS.items():
             in_parts(a, key, LARGE, checksum, mib)
         for bucket in ("origin", "moved"):
             a.s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
             put(a, f"{bucket}/record", RECORD[3:])
-        words = ["--erase moved/record"]
+        words = ["--erase moved/record --erase plain/early --erase-member plain/1.tar 2.jpg"]
         words += [f"--erase plain/{it}" for it in own] + [f"--erase large/{it}" for it in UPLOADS]
         a.both(f"{BEGIN} --after 1h {' '.join(words)} --erase-member plain/0.tar 2.jpg")
-        a.s3.delete_object(Bucket="plain", Key="deleted")
+        for key in ("deleted", "1.tar"):
+            a.s3.delete_object(Bucket="plain", Key=key)
         end_waiting_time(a)
 
         for bucket in ("gone", "thinned", "live"):
@@ -81,7 +84,7 @@ def halls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Halls]:
 
 
 def test_the_receipt_declares_a_mark_for_each_object_with_bytes(halls: Halls) -> None:
-    assert re.search(r"(?m)^marks +9 keyed marks", receipt(halls[0])[0])
+    assert re.search(r"(?m)^marks +12 keyed marks", receipt(halls[0])[0])
 
 
 def test_every_kind_of_write_is_refused_also_after_a_restart(halls: Halls) -> None:
@@ -122,6 +125,11 @@ def test_a_record_is_refused_and_a_corrected_file_is_not(
     a, _ = halls
     assert refusal(put, hall=a, path=path, body=body) == "RecordErased"
     put(a, path, b"!" + body[1:])
+
+
+def test_what_its_owner_has_deleted_first_is_refused_too(halls: Halls) -> None:
+    for key, body in (("early", b"early"), ("1.tar", SAMPLES + bytes(512))):
+        assert refusal(put, hall=halls[0], path=f"plain/{key}", body=body) == "RecordErased"
 
 
 def test_an_empty_object_has_no_mark(halls: Halls) -> None:
@@ -193,6 +201,13 @@ def test_a_transfer_skips_a_record_that_is_uploaded_again_at_the_sender(halls: H
     assert "left out" in replicate(a, b, "live")
     assert refusal(read, hall=b, path="live/record") == "ObjectErased"
     assert read(b, "live/other") == b"arrives"
+    at["UploadId"] = a.s3.create_multipart_upload(
+        Bucket="live", Key="record", ChecksumAlgorithm="SHA1"
+    )["UploadId"]
+    part = a.s3.upload_part(**at, PartNumber=1, Body=b"livE", ChecksumAlgorithm="SHA1")
+    named = {it: part[it] for it in ("ETag", "ChecksumSHA1")} | {"PartNumber": 1}
+    a.s3.complete_multipart_upload(**at, MultipartUpload={"Parts": [named]})
+    assert "no digest tells the two apart, so it is left out" in replicate(a, b, "live")
     put(a, "live/record", b"LIVE")
     assert "erased a record" not in replicate(a, b, "live")
     assert read(b, "live/record") == b"LIVE"

@@ -65,8 +65,8 @@ impl Transfers {
         side_by_side(&missing, |(name, version)| async move {
             match self.subject(version).await? {
                 Some(mut subject) => {
-                    if name.starts_with(SiteSecret::SOUGHT) && version.member.is_none() {
-                        subject.mark = self.mark_of(version).await?;
+                    if name.starts_with(SiteSecret::SOUGHT) {
+                        subject.mark = self.mark_of(version, &version.object).await?;
                     }
                     self.add_site_secret(name, &subject).await
                 }
@@ -77,14 +77,21 @@ impl Transfers {
         Ok(next)
     }
 
-    async fn mark_of(&self, of: &ApprovedVersion) -> Result<Option<NewMark>, MetadataError> {
+    /// The mark that keeps the bytes of a version away from a key.
+    async fn mark_of(
+        &self,
+        of: &ApprovedVersion,
+        (bucket, key): &(BucketId, ObjectKey),
+    ) -> Result<Option<NewMark>, MetadataError> {
         let (object, version) = (of.object.clone(), of.version);
         let find = move |store: &Store| find_object(store, &object, version);
         let Some(head) = self.core.read_few(find).await? else {
             return Ok(None);
         };
-        let object = (of.object.0, &of.object.1);
-        self.objects.make_mark(of.at, object, &head, &[]).await
+        let stored = ((of.object.0, &of.object.1), &head);
+        self.objects
+            .make_mark_for(of.at, (*bucket, key), stored, &[])
+            .await
     }
 
     /// Leaves the mark of a version that its owner has deleted before the erasure saw it.
@@ -150,33 +157,33 @@ impl Transfers {
     }
 
     /// Notes a version that is about to be erased, if it is a copy of a record with a deleted version. Only its copies tell
-    /// which bytes that had.
+    /// which bytes that had, and so give its key a mark.
     pub(crate) async fn seek_copy(
         &self,
         at: (u64, u32),
         (bucket, key): (BucketId, &ObjectKey),
         version: VersionId,
     ) -> Result<(), MetadataError> {
-        if !self
+        let record = self
             .core
-            .read(move |store| lacks_notes(store, at, version))
-            .await?
-        {
+            .read(move |store| unnoted_record(store, at, version));
+        let Some(record) = record.await? else {
             return Ok(());
-        }
+        };
         let copy = ApprovedVersion {
             at,
             object: (bucket, key.clone()),
             member: None,
             version,
         };
-        match self.subject(&copy).await? {
-            Some(subject) => {
-                self.add_site_secret(&row_name(SiteSecret::SOUGHT, at, version), &subject)
-                    .await
-            }
-            None => Ok(()),
+        let Some(mut subject) = self.subject(&copy).await? else {
+            return Ok(());
+        };
+        if record != copy.object {
+            subject.mark = self.mark_of(&copy, &record).await?;
         }
+        let name = row_name(SiteSecret::SOUGHT, at, version);
+        self.add_site_secret(&name, &subject).await
     }
 
     /// For a version that the erasure has seen itself.
@@ -278,23 +285,30 @@ fn row_name(kind: &str, (number, index): (u64, u32), version: VersionId) -> Stri
     format!("{}{index}/{version}", SiteSecret::group(kind, number))
 }
 
-/// Whether a version of the record at this place has no note, and neither has this copy.
-fn lacks_notes(store: &Store, at: (u64, u32), copy: VersionId) -> Result<bool, StoreError> {
+/// The bucket and key of the record at this place, if one of its versions has no note, and neither has this copy.
+fn unnoted_record(
+    store: &Store,
+    at: (u64, u32),
+    copy: VersionId,
+) -> Result<Option<(BucketId, ObjectKey)>, StoreError> {
     let is_noted =
         |version| SITE_SECRETS.contains(store, &row_name(SiteSecret::SOUGHT, at, version));
     if feature_level::of_namespace(store)? < feature_level::NAMED_TAKEDOWNS || is_noted(copy)? {
-        return Ok(false);
+        return Ok(None);
     }
     let Some(row) = DESTRUCTIONS.get(store, &at.0)? else {
-        return Ok(false);
+        return Ok(None);
     };
     let record = targets_from(store, &row, at.1).next().transpose()?;
-    for &version in record.iter().flat_map(|(_, it)| it.versions()) {
-        if !is_noted(version)? {
-            return Ok(true);
+    for it in record
+        .iter()
+        .flat_map(|(_, record)| ApprovedVersion::all_of(at, record))
+    {
+        if !is_noted(it.version)? {
+            return Ok(Some(it.object));
         }
     }
-    Ok(false)
+    Ok(None)
 }
 
 fn names_of(store: &Store, kind: &str) -> Result<Vec<String>, StoreError> {

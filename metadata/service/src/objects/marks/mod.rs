@@ -124,9 +124,20 @@ impl Objects {
     /// keep out every empty object of its name, such as a folder's marker.
     pub(crate) async fn make_mark(
         &self,
-        (destruction, index): (u64, u32),
-        (bucket, key): (BucketId, &ObjectKey),
+        at: (u64, u32),
+        object: (BucketId, &ObjectKey),
         head: &HeadRow,
+        ranges: &[(u64, u64)],
+    ) -> Result<Option<NewMark>, MetadataError> {
+        self.make_mark_for(at, object, (object, head), ranges).await
+    }
+
+    /// The same for another key than the version's own.
+    pub(crate) async fn make_mark_for(
+        &self,
+        (destruction, index): (u64, u32),
+        marked: (BucketId, &ObjectKey),
+        ((bucket, key), head): ((BucketId, &ObjectKey), &HeadRow),
         ranges: &[(u64, u64)],
     ) -> Result<Option<NewMark>, MetadataError> {
         let length = head.length.get();
@@ -150,7 +161,7 @@ impl Objects {
             ),
             read => read?,
         };
-        let tagger = Tagger::new(self.mark_key().await?, bucket, key);
+        let tagger = Tagger::new(self.mark_key().await?, marked.0, marked.1);
         Ok(Some(NewMark {
             place: (tagger.object, head.version),
             index,
