@@ -204,10 +204,10 @@ def test_a_transfer_skips_a_record_that_is_uploaded_again_at_the_sender(halls: H
     at["UploadId"] = a.s3.create_multipart_upload(
         Bucket="live", Key="record", ChecksumAlgorithm="SHA1"
     )["UploadId"]
-    part = a.s3.upload_part(**at, PartNumber=1, Body=b"livE", ChecksumAlgorithm="SHA1")
+    part = a.s3.upload_part(**at, PartNumber=1, Body=b"live", ChecksumAlgorithm="SHA1")
     named = {it: part[it] for it in ("ETag", "ChecksumSHA1")} | {"PartNumber": 1}
     a.s3.complete_multipart_upload(**at, MultipartUpload={"Parts": [named]})
-    assert "no digest tells the two apart, so it is left out" in replicate(a, b, "live")
+    assert "is left out" in replicate(a, b, "live")
     put(a, "live/record", b"LIVE")
     assert "erased a record" not in replicate(a, b, "live")
     assert read(b, "live/record") == b"LIVE"

@@ -56,6 +56,7 @@ impl Transfers {
                     record: record.clone(),
                     tenant: None,
                     sums: Vec::new(),
+                    mark: None,
                 };
                 self.sites_to_ask(&subject).await?
             }
