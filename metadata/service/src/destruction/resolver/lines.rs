@@ -14,7 +14,7 @@ use metadata_state::queries::copies::CopySearch;
 use metadata_state::queries::erasure::keys_under;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{LIST, LIST_ENTRIES};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use tokio::time::Instant;
 use types::folded_name::fold;
 use types::spelling::{composed, unicode_forms};
@@ -217,14 +217,14 @@ impl Resolver {
                 [&inner, &outer].map(|it| composed(it.record.key.as_str()));
             inner.record.bucket == outer.record.bucket && inner_key.starts_with(&outer_key)
         });
-        let mut holders = BTreeMap::new();
+        let mut holders = Vec::new();
         for folder in folders {
             let bucket = folder.record.bucket;
-            if !holders.contains_key(&bucket) {
-                holders.insert(bucket, self.with_its_forks(bucket).await?);
+            if holders.first() != Some(&bucket) {
+                holders = self.with_its_forks(bucket).await?;
             }
             // A key that is deleted here is known only from its copies.
-            for &holder in &holders[&bucket] {
+            for &holder in &holders {
                 for form in forms(&folder.record.key) {
                     if !self.select_folder(&folder.with_key(form), holder).await? {
                         let why = format!(
