@@ -39,11 +39,9 @@ impl Transfers {
         let named_key = |store: &Store| NAMED_KEYS.scan(store, &[]).next().transpose();
         let is_exact = (source.as_ref()).is_some_and(|it| it.sums.contains(&it.record.etag))
             && self.core.read(named_key).await?.is_none();
-        // A request without a length would also take whatever else that key has had.
-        let key = unseen
-            .key
-            .clone()
-            .filter(|_| copy.is_whole && source.is_some());
+        // Nothing tells a partial copy from whatever else its key has had. If the record is gone too, no length is known, and
+        // the site is asked as for any key that has nothing here.
+        let key = unseen.key.clone().filter(|_| copy.is_whole);
         let record = source.map(|it| it.record).unwrap_or_default();
         let sites = match unseen.key.clone() {
             Some(key) => {
