@@ -22,7 +22,11 @@ export function resolution({ rows, remarks, related, csv }, add) {
     table('names', { columns: COLUMNS, rows, what: 'names', filters }),
     add &&
       related > 0 &&
-      h('p', { class: 'why' }, `Sources, equal objects and similar names stay, unless you add them: ${plural(related, 'name')}.`),
+      h(
+        'p',
+        { class: 'why' },
+        `Sources, equal objects and similar names stay, unless you add them: ${plural(related, 'name')}.`,
+      ),
     h(
       'p',
       { class: 'buttons' },
