@@ -294,6 +294,8 @@ class Hall(Holdings):
     backups: dict[str, Backup] = field(default_factory=dict)
     recovery_keys: int = 1
     reclaims: bool = True
+    # In seconds, while it reclaims.
+    reclaim_delay: int = 2
     is_recoding: bool = False
     # Added time ends the lease under which a gateway writes, so its next shards may be orphans.
     has_added_time: bool = False

@@ -237,7 +237,7 @@ def finish_destruction(life: Life, name: str) -> None:
     hall.folder_copies.clear()
     if not hall.reclaims:
         life.must(name, site.both("settings set reclaim_after_seconds 2"), "a shorter delay")
-        hall.reclaims = True
+        hall.reclaims, hall.reclaim_delay = True, 2
 
     def is_done() -> bool:
         nonlocal next_addition
@@ -245,7 +245,8 @@ def finish_destruction(life: Life, name: str) -> None:
         # An old key lasts six hours from its replacement, whose time the status does not show.
         if stage == "Replacing" and time.monotonic() > next_addition:
             add_time(life, name, 7 * 60)
-            next_addition = time.monotonic() + 8
+            # Each addition lets the reclaim delay begin again.
+            next_addition = time.monotonic() + 4 + 2 * hall.reclaim_delay
         if stage == "WaitingForRecoveryKey":
             replace_recovery_key(life, name)
         return stage == "Done"

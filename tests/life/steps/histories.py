@@ -23,6 +23,7 @@ def set_reclaim_delay(life: Life, name: str, seconds: int) -> None:
     answer = life.sites[name].both(f"settings set reclaim_after_seconds {seconds}")
     life.must(name, answer, "another reclaim delay")
     life.halls[name].reclaims = seconds < max(RECLAIM_DELAYS)
+    life.halls[name].reclaim_delay = seconds
 
 
 def without_many(life: Life) -> Iterator[tuple[Bucket, str]]:
