@@ -172,6 +172,11 @@ def test_an_import_goes_on_and_brings_a_record_back_only_on_the_record(halls: Ha
     assert any("PutObject" in it and "RecordErased" in it for it in report)
 
 
+def test_an_import_that_has_left_a_record_out_can_be_repeated(halls: Halls) -> None:
+    for _ in range(2):
+        assert "left out" in deliver(halls[0], "large", {"crc32": LARGE}, "--tag v1 --delete")
+
+
 def test_a_record_that_is_left_out_does_not_lock_its_correction(halls: Halls) -> None:
     a, _ = halls
     a.s3.put_object_legal_hold(Bucket="origin", Key="record", LegalHold={"Status": "ON"})

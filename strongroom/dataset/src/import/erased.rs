@@ -15,6 +15,7 @@ use seal::md5::Md5;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
+use types::BucketName;
 use types::attributes::ChecksumAlgorithm::{self, Sha256};
 use types::attributes::MarkCheck;
 use types::size::MIB;
@@ -74,7 +75,13 @@ pub(super) fn erased_keys<'n>(
 
 fn ask(target: &Target<'_>, keys: &Value) -> Result<Vec<ErasedKey>> {
     let location = &target.location;
-    let request = target.client.prepare(Method::POST, &location.bucket);
+    // An import that is run again compares its source with the version that it has named. The bucket has the marks.
+    let is_version =
+        BucketName::try_from(location.bucket.clone()).is_ok_and(|it| it.version_number().is_some());
+    let source = location.bucket.rsplit_once("--v").filter(|_| is_version);
+    let request = target
+        .client
+        .prepare(Method::POST, source.map_or(&location.bucket, |it| it.0));
     let request = request.query(&[("erased", ""), ("prefix", &location.prefix)]);
     Ok(
         match request.body(serde_json::to_vec(keys)?).persistent().send() {
@@ -124,6 +131,10 @@ impl ErasedKey {
             (None, by_notes) => by_notes,
         };
         Ok((verdict, sha256))
+    }
+
+    pub(super) fn has_rewritten_shard(&self) -> bool {
+        self.notes.iter().any(|note| note.rewritten_etag.is_some())
     }
 
     fn verdict(&self, length: u64, has_etag: impl Fn(&String) -> bool) -> Verdict {

@@ -176,9 +176,17 @@ impl<'a> Transfer<'a> {
                     Verdict::Erased(_) => "it, or a member of it",
                     _ => "a record with this key and length, and no digest tells the two apart",
                 };
-                let detail = format!(
+                let mut detail = format!(
                     "destruction {number} has erased {what}, so it is left out; --bring-back-erased copies it"
                 );
+                // It may have been uploaded during the waiting time. A redacted shard is known to lack its member.
+                let is_as_long = job
+                    .stored
+                    .as_ref()
+                    .is_some_and(|it| it.bytes == job.file.length);
+                if is_as_long && !key.has_rewritten_shard() {
+                    detail += ". The bucket has an object of this length under the key, which stays. If that is the record, erase it too";
+                }
                 self.findings.add(Kind::Erased, name, detail)?;
                 self.done_bytes.fetch_add(job.file.length, Relaxed);
                 let (totals, arrived) = &mut *self.results.lock();
