@@ -307,7 +307,7 @@ fn stage_text(one: &Destruction) -> String {
         }
         DestructionStage::Replacing { buckets, rows } => {
             format!(
-                "{buckets} buckets and {rows} other rows are still under old keys, which last about 6 hours"
+                "{buckets} buckets and {rows} other rows are still under old keys, which last about 6 hours, and for the reclaim delay"
             )
         }
         DestructionStage::WaitingForRecoveryKey => {

@@ -251,6 +251,9 @@ fn finding_rows(finding: &TargetFinding, names: &KnownNames<'_>) -> Vec<Vec<Stri
         ..
     } = finding;
     let detail = match finding.outcome {
+        TargetOutcome::Erased if target.is_record() && *erased == 0 => {
+            "; it was gone at its turn: deleted, or erased before or as a copy".to_owned()
+        }
         TargetOutcome::Erased if target.is_record() => {
             format!("; object versions, with copies: {erased}")
         }
