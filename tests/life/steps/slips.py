@@ -1,5 +1,6 @@
 """Slips that must change nothing. The judge sees it if they do."""
 
+import re
 from collections.abc import Iterator
 
 from ..findings import Promise
@@ -36,6 +37,6 @@ def give_wrong_name(life: Life, bucket: Bucket, what: str) -> None:
         WRONG_NAMES[what].format(bucket=bucket), level=bucket.level
     )
     # Another site may have a key of which this one knows nothing any more.
-    is_elsewhere = len(life.sites) > 1 and "other sites only" in answer.text
+    is_elsewhere = len(life.sites) > 1 and re.search("other sites (only|are asked)", answer.text)
     if answer.ok and not is_elsewhere:
         life.report(Promise.TRUE, "a wrong name is refused", answer.text)
