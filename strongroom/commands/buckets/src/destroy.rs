@@ -8,7 +8,7 @@ mod receipt;
 mod receipt_names;
 pub mod records;
 pub mod requests;
-pub mod resolution;
+
 mod targets;
 
 use anyhow::{Context, Result};
@@ -29,7 +29,6 @@ use targets::Selection;
 use types::NodeId;
 
 pub use targets::begin_command;
-pub(crate) use targets::line_of;
 
 const NO_RESTORE: &str = "afterwards no restore brings back anything that was deleted before the destruction \
     began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys";

@@ -6,6 +6,7 @@
 //! destroy.rs, destroy/   destroys deleted data, and shows the receipt
 //! audit/                 who has read or changed what
 //! whereabouts.rs         where data has gone, for all of these
+//! resolution.rs          what a takedown comes to, and its words
 //! ```
 
 // For its `eprintln!`, which escapes what could steer a terminal.
@@ -17,5 +18,6 @@ pub mod bucket;
 mod bucket_release;
 pub mod destroy;
 pub mod relabel;
+pub mod resolution;
 pub mod site;
 mod whereabouts;

@@ -3,8 +3,7 @@
 //!
 //! Records of copies lead forwards, and are quick to follow. The way back takes a walk, which callers may cut short.
 
-use crate::destroy::line_of;
-use crate::destroy::resolution::Resolution;
+use crate::resolution::{Resolution, line_of};
 use anyhow::Result;
 use client::RemoteMetadata;
 use messages::copies::{CopyHolder, CopyPage};

@@ -7,7 +7,7 @@ use super::s3;
 use anyhow::{Context, Result};
 use axum::http::Method;
 use bucket_commands::destroy::list_file;
-use bucket_commands::destroy::resolution::Resolution;
+use bucket_commands::resolution::Resolution;
 use futures::FutureExt;
 use messages::resolution::{NamedBucket, Purpose, ResolveStep, ResolvedPage};
 use serde_json::{Value, json};

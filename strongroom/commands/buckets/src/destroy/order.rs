@@ -1,8 +1,8 @@
 //! What an operator is about to approve. The dry run and the approval show the same value.
 
-use super::resolution::Resolution;
-use super::targets::{Selection, line_of};
+use super::targets::Selection;
 use super::{copies, plans, requests};
+use crate::resolution::{Resolution, line_of};
 use anyhow::{Context, Result, ensure};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;

@@ -1,6 +1,6 @@
 //! The names in a receipt, as people know them: the copies that went, and what stays.
 
-use super::resolution::{name_text, words};
+use crate::resolution::{name_text, words};
 use messages::destruction::{DestructionReceipt, DestructionTarget};
 use messages::records::TargetFinding;
 use messages::resolution::{Fate, ResolvedName};

@@ -1,6 +1,7 @@
 //! What `strongroom destroy begin` deletes first. It is found by name.
 
 use super::list_file;
+use crate::resolution::line_of;
 use anyhow::{Context, Result, bail, ensure};
 use cli::client::buckets::all_buckets;
 use cli::client::cluster::Cluster;
@@ -9,7 +10,7 @@ use client::RemoteMetadata;
 use host::duration::exact_duration;
 use messages::destruction::DestructionTarget;
 use messages::metadata::Bucket;
-use messages::resolution::{ListLine, NamedBucket, Names};
+use messages::resolution::{ListLine, NamedBucket};
 use messages::{MetadataService, Sites};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -284,32 +285,6 @@ async fn requested(servers: &RemoteMetadata, bucket: BucketId) -> Result<Vec<Des
         "no request to erase waits for this bucket; see `strongroom site ls`"
     );
     Ok(all)
-}
-
-/// The line that names a record.
-pub(crate) fn line_of(target: &DestructionTarget) -> Option<ListLine> {
-    let DestructionTarget::Record {
-        bucket,
-        name,
-        key,
-        member,
-        versions,
-    } = target.clone()
-    else {
-        return None;
-    };
-    let bucket = NamedBucket {
-        name,
-        id: Some(bucket),
-        label: None,
-    };
-    let names = Names::Key {
-        bucket,
-        key,
-        member,
-        versions,
-    };
-    Some(ListLine { number: 0, names })
 }
 
 pub(super) fn parse_version(text: &str) -> Result<VersionId> {

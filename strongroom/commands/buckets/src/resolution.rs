@@ -7,7 +7,8 @@ use client::RemoteMetadata;
 use messages::Destructions;
 use messages::destruction::DestructionTarget;
 use messages::resolution::{
-    Fate, ListLine, Purpose, ResolveStep, Resolved, ResolvedName, ResolvedOutcome, ResolvedPage,
+    Fate, ListLine, NamedBucket, Names, Purpose, ResolveStep, Resolved, ResolvedName,
+    ResolvedOutcome, ResolvedPage,
 };
 use messages::takedown::{ListEntry, pages};
 use serde_json::{Value, json};
@@ -28,7 +29,7 @@ const HEADINGS: [&str; 7] = [
 pub struct Resolution {
     pub names: Vec<ResolvedName>,
     /// For operators.
-    pub(super) entries: Vec<ListEntry>,
+    pub(crate) entries: Vec<ListEntry>,
     /// For a steward.
     pub lines: Vec<ListLine>,
     pub outcome: ResolvedOutcome,
@@ -88,7 +89,7 @@ impl Resolution {
         }
     }
 
-    pub(super) fn records(&self) -> impl Iterator<Item = &DestructionTarget> {
+    pub(crate) fn records(&self) -> impl Iterator<Item = &DestructionTarget> {
         self.entries.iter().filter_map(|entry| match entry {
             ListEntry::Record(record) => Some(record),
             ListEntry::Sum(_) => None,
@@ -123,7 +124,7 @@ impl Resolution {
     }
 
     /// Every name, and then the totals.
-    pub(super) fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let mut rows = vec![HEADINGS.map(str::to_owned).to_vec()];
         rows.extend(self.names.iter().map(|it| cells(it).to_vec()));
         if self.names.iter().all(|it| it.line == 0) {
@@ -240,8 +241,34 @@ impl Resolution {
     }
 }
 
+/// The line that names a record.
+pub(crate) fn line_of(target: &DestructionTarget) -> Option<ListLine> {
+    let DestructionTarget::Record {
+        bucket,
+        name,
+        key,
+        member,
+        versions,
+    } = target.clone()
+    else {
+        return None;
+    };
+    let bucket = NamedBucket {
+        name,
+        id: Some(bucket),
+        label: None,
+    };
+    let names = Names::Key {
+        bucket,
+        key,
+        member,
+        versions,
+    };
+    Some(ListLine { number: 0, names })
+}
+
 /// What becomes of a name.
-pub(super) fn words(fate: Fate) -> &'static str {
+pub(crate) fn words(fate: Fate) -> &'static str {
     match fate {
         Fate::Listed => "goes",
         Fate::InFolder => "goes: in the folder",
@@ -265,7 +292,7 @@ pub(super) fn words(fate: Fate) -> &'static str {
 }
 
 /// `corpus/1.tar, member a.jpg`.
-pub(super) fn name_text(it: &ResolvedName) -> String {
+pub(crate) fn name_text(it: &ResolvedName) -> String {
     let bucket = it.bucket.as_ref().map(ToString::to_string);
     let mut text = match (&it.sum, &it.key) {
         (Some(sum), _) => format!(
