@@ -114,7 +114,7 @@ async fn a_version_is_forked() {
     assert_eq!(fork("fork").send(at).await.status, 404);
     assert_eq!(ask("PUT", "/fork").send(at).await.status, 200);
     let forked = fork("fork").send(at).await;
-    assert_eq!(forked.text(), r#"{"copied":3,"next":null}"#);
+    assert_eq!(forked.text(), r#"{"copied":3,"erased":0,"next":null}"#);
     for path in ["open/a", "open/b", "shut/a"] {
         let copy = ask("GET", format!("/fork/{path}")).send(at).await;
         assert_eq!(copy.text(), "old");

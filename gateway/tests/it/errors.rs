@@ -361,12 +361,13 @@ async fn errors_of_head_have_no_body() {
         let reply = request.send(at).await;
         assert_eq!((reply.status, reply.body.len()), (status, 0), "{what}");
         assert!(reply.header("x-amz-id-2").is_some(), "{what}");
-        assert!(
-            reply
-                .headers
-                .iter()
-                .all(|(name, _)| !name.contains("strongroom")),
-            "{what}"
-        );
+        let names = reply.headers.iter().map(|(name, _)| name.as_str());
+        let own = Vec::from_iter(names.filter(|name| name.contains("strongroom")));
+        // An import names the label that a new bucket would get.
+        let expected: &[&str] = match what.starts_with("/missing") {
+            true => &["x-strongroom-key-label"],
+            false => &[],
+        };
+        assert_eq!(own, expected, "{what}");
     }
 }

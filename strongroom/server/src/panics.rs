@@ -143,6 +143,7 @@ mod tests {
         ("client/src/recode/mod.rs", 1),
         ("metadata/service/src/recovery/disk_copy/reader.rs", 1),
         ("metadata/service/src/backups/mod.rs", 1),
+        ("metadata/service/src/destruction/resolver/searches.rs", 1),
         ("metadata/state/src/store/full_digest.rs", 1),
         ("strongroom/server/src/admin/bench.rs", 1),
         ("strongroom/server/src/traces.rs", 1),
