@@ -192,7 +192,7 @@ impl Cell {
             [_] if self.closing.ends_signature() => Ok(()),
             [record] if is_whole => {
                 let rest = record.bucket.strip_prefix(&self.bucket);
-                let closed = ["", "-empty", "-in", "-mirror", "--v1", "--v2"];
+                let closed = ["", "-empty", "-fork", "-in", "-mirror", "--v1", "--v2"];
                 match rest.is_some_and(|rest| closed.contains(&rest)) {
                     true => Ok(()),
                     false => Err(format!("the refusal names {}", self.shown(record))),
