@@ -20,7 +20,8 @@ def names_in(rehearsed: Any) -> list[dict[str, Any]]:
     plans = rehearsed if isinstance(rehearsed, list) else [rehearsed]
     if any("names" in it for it in plans):
         return [name for it in plans for name in it.get("names", ())]
-    entries = [entry for it in plans for entry in it.get("entries") or [it["target"]]]
+    listed = [entry.get("Record", {}) for it in plans for entry in it.get("entries", ())]
+    entries = listed or [it["target"] for it in plans]
     records = [it["Record"] for it in entries if "Record" in it]
     return [{"fate": "listed", "bucket": it["name"], "key": it["key"]} for it in records]
 
