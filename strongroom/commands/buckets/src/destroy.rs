@@ -2,6 +2,7 @@
 
 mod copies;
 pub mod list_file;
+mod list_text;
 pub mod order;
 mod plans;
 mod receipt;
