@@ -57,7 +57,7 @@ def strongroom() -> Loader:
     from strongroom.torch import DataLoader, StreamingDataset
 
     def batches(prefix: str, cache: str, seed: int) -> Iterable[Any]:
-        dataset: Any = StreamingDataset(MDS(BUCKET, prefix), batch_size=BATCH, seed=seed, order=2)
+        dataset: Any = StreamingDataset(MDS(BUCKET, prefix), batch_size=BATCH, seed=seed)
         return DataLoader(dataset, num_workers=WORKERS)
 
     return batches

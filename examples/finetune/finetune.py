@@ -33,7 +33,7 @@ def main(folder: str, bucket: str, run: str) -> None:
     trainer = Trainer(
         transformers.AutoModelForCausalLM.from_pretrained(folder),
         arguments,
-        train_dataset=StreamingDataset(lines, batch_size, partial(encode, tokenizer), order=2),
+        train_dataset=StreamingDataset(lines, batch_size, partial(encode, tokenizer)),
         data_collator=transformers.DataCollatorForLanguageModeling(tokenizer, mlm=False),
         processing_class=tokenizer,
     )

@@ -98,7 +98,7 @@ def test_a_changed_run_resumes_exactly(corpus, workers):
 
     def loader(web, code):
         pairs = [(Lines("corpus", "web"), web), (Lines("corpus", "code"), code)]
-        dataset = StreamingDataset(Mixture(pairs, allow_changes=True), 4, order=2, seed=3)
+        dataset = StreamingDataset(Mixture(pairs, allow_changes=True), 4, seed=3)
         return DataLoader(dataset, num_workers=workers, persistent_workers=workers > 0)
 
     corpus.append("web", 50)
@@ -239,16 +239,14 @@ def test_workers_of_another_loader_keep_files_and_order(corpus):
     assert list(second) == list(first)
 
 
-@pytest.mark.parametrize(("order", "is_even"), [(1, False), (2, True)])
-def test_ranks_get_the_same_shares_in_order_2(corpus, caplog, order, is_even):
+@pytest.mark.parametrize(("options", "is_even"), [({"order": 1}, False), ({}, True)])
+def test_ranks_get_the_same_shares_in_the_default_order(corpus, options, is_even):
     corpus.append("web", 600)
     corpus.append("code", 200)
     mixture = Mixture([(Lines("corpus", "web"), 3), (Lines("corpus", "code"), 1)])
-    draw = mixture.in_order(StreamingDataset(mixture, 1, order=order)._order().ordering).order(5, 0)
-    small = Counter(position % 4 for position in range(800) if draw(position).source)
+    samples = take(StreamingDataset(mixture, 800, seed=5, **options), 1)
+    small = Counter(at % 4 for at, sample in enumerate(samples) if sample.startswith("code"))
     assert (min(small[rank] for rank in range(4)) > 30) == is_even
-    take(StreamingDataset(mixture, 1, order=order, rank=0, world_size=4), 1)
-    assert ("pass order=2" in caplog.text) != is_even
 
 
 def test_a_pattern_stays_a_pattern_through_an_earlier_catalog(corpus):

@@ -174,8 +174,7 @@ def test_every_program_of_the_manual_is_tested() -> None:
 def order_of(samples: Any, seed: int | None, epoch: int) -> list[int]:
     if not isinstance(samples, Mixture):
         return list(range(LENGTH) if seed is None else Permutation(LENGTH, seed, epoch))
-    # The manual trains with `order=2`, and validates without it.
-    samples = samples.in_order(Ordering(1 if seed is None else 2))
+    samples = samples.in_order(Ordering(2))
     draws = map(samples.order(seed, epoch), range(LENGTH))
     return [50 * source + sample for source, sample in draws]
 

@@ -37,7 +37,7 @@ def test_a_saved_data_set_is_read_without_its_caches(store, s3, tmp_path, caplog
     assert not caplog.records
 
     def loader():
-        return StreamingDataset(Rows("corpus", "ds/", columns=["id"], client=s3), 64, order=2)
+        return StreamingDataset(Rows("corpus", "ds/", columns=["id"], client=s3), 64)
 
     whole, first, second = list(loader()), loader(), loader()
     assert sorted(row["id"] for batch in whole for row in batch) == list(range(4500))

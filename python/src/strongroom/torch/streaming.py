@@ -57,7 +57,8 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     `srun`, at the time when a loop begins. Under tensor or pipeline parallelism, the ranks of one
     replica need the same samples: pass the data-parallel `group`, or `ranks_per_replica`.
 
-    `order=2` mixes rows and the sources of a mixture better. A loaded state keeps its own order.
+    A loaded state keeps its own order. `order=1` was the default up to release 0.5, and mixes rows
+    and the sources of a mixture worse. It is for runs of that time that resume without a state.
 
     `on_error` says what becomes of a sample that fails to decode: "raise", "skip" it in its batch,
     or "replace" it with a random one. All other samples keep their positions. `on_erased` says the
@@ -84,7 +85,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         *,
         seed: int = 0,
         shuffle: bool = True,
-        order: int = 1,
+        order: int = 2,
         drop_last: bool = False,
         restart: bool = False,
         uneven: bool = False,
