@@ -104,8 +104,7 @@ impl DestructionTarget {
 
     /// Whether it is a record whose key ends in `/`. The keys in that folder are records of their own.
     pub fn is_folder(&self) -> bool {
-        self.record()
-            .is_some_and(|(key, _)| key.as_str().ends_with('/'))
+        self.record().is_some_and(|(key, _)| key.is_folder())
     }
 
     /// Whether it is this whole bucket.

@@ -9,18 +9,11 @@ pub fn fold(name: &str) -> String {
     let parts = unpadded(name)
         .split(SEPARATORS)
         .filter(|part| !matches!(*part, "" | "."));
-    let parts: Vec<String> = parts.map(|part| nfc(&part.to_lowercase())).collect();
+    let parts: Vec<String> = parts.map(|part| composed(&part.to_lowercase())).collect();
     parts.join("/")
 }
 
 /// A name without the spaces that an editor or a table has left at the end of its line.
 pub fn unpadded(name: &str) -> &str {
     name.trim_end_matches([' ', '\t'])
-}
-
-pub fn nfc(text: &str) -> String {
-    match text.is_ascii() {
-        true => text.to_owned(),
-        false => composed(text),
-    }
 }

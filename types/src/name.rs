@@ -38,6 +38,10 @@ impl ObjectKey {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    pub fn is_folder(&self) -> bool {
+        self.0.ends_with('/')
+    }
 }
 
 /// Whether a text has 1 to `most` bytes, and only ASCII letters, digits and these other characters.
@@ -57,10 +61,15 @@ impl BucketName {
 
     /// The number of the version, if the name has the form of one: `corpus--v3`.
     pub fn version_number(&self) -> Option<u32> {
-        let (_, number) = self.as_str().rsplit_once(SEPARATOR)?;
-        let is_plain = !number.starts_with('0') && number.bytes().all(|byte| byte.is_ascii_digit());
-        number.parse().ok().filter(|_| is_plain)
+        split_version(self.as_str()).map(|(_, number)| number)
     }
+}
+
+/// The bucket and the number, if a name has the form of a version.
+pub fn split_version(name: &str) -> Option<(&str, u32)> {
+    let (bucket, number) = name.rsplit_once(SEPARATOR)?;
+    let is_plain = !number.starts_with('0') && number.bytes().all(|byte| byte.is_ascii_digit());
+    Some((bucket, number.parse().ok().filter(|_| is_plain)?))
 }
 
 impl TryFrom<String> for BucketName {

@@ -7,6 +7,9 @@ use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed}
 
 /// The text with each letter and its accent as one character (NFC).
 pub fn composed(text: &str) -> String {
+    if text.is_ascii() {
+        return text.to_owned();
+    }
     let normalizer = ComposingNormalizerBorrowed::new_nfc();
     normalizer.normalize(text).into_owned()
 }

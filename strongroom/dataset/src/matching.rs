@@ -13,7 +13,8 @@ use super::spool::{Sorted, Spool};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
-use types::folded_name::{SEPARATORS, fold, nfc, unpadded};
+use types::folded_name::{SEPARATORS, fold, unpadded};
+use types::spelling::composed;
 
 /// How many names of a list are looked for in the source, to find the folder at which the two meet.
 const SAMPLE: usize = 500;
@@ -156,8 +157,8 @@ fn below(mut name: &str, mut depth: usize) -> &str {
 fn pair(files: Vec<SourceFile>, sums: &mut Vec<ListedSum>, spelling: Spelling) -> Vec<MatchedFile> {
     let forms: [fn(&str) -> String; 4] = [
         str::to_owned,
-        |name| nfc(&name.replace('\\', "/")),
-        |name| nfc(&unpadded(name).replace('\\', "/")),
+        |name| composed(&name.replace('\\', "/")),
+        |name| composed(&unpadded(name).replace('\\', "/")),
         |_| String::new(),
     ];
     let forms = &forms[..if spelling == Spelling::Exact {

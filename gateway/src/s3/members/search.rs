@@ -5,7 +5,6 @@
 
 use super::scanner::Scanner;
 use super::tree::{MemberError, Node, Tree, Unreadable, plain_name};
-use icu_normalizer::ComposingNormalizerBorrowed;
 use messages::metadata::{Erasure, ErasureObstacle};
 use std::collections::BTreeSet;
 
@@ -158,10 +157,7 @@ impl Search {
 /// Some systems store a letter and its accent as two characters. Both forms are the same name.
 fn composed(name: &[u8]) -> Vec<u8> {
     match str::from_utf8(name) {
-        Ok(text) => ComposingNormalizerBorrowed::new_nfc()
-            .normalize(text)
-            .as_bytes()
-            .to_vec(),
+        Ok(text) => types::spelling::composed(text).into_bytes(),
         Err(_) => name.to_vec(),
     }
 }

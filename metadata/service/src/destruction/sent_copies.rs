@@ -8,7 +8,7 @@ use messages::destruction::DestructionTarget;
 use messages::metadata::{MetadataError, WallTime};
 use messages::takedown::PAGE_ENTRIES;
 use metadata_state::feature_level;
-use metadata_state::queries::copies::{CopySearch, is_alive};
+use metadata_state::queries::copies::is_alive;
 use metadata_state::queries::erasure::targets::targets_from;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::store::{Store, StoreError};
@@ -56,11 +56,7 @@ impl Destructions {
         let (Some((like, member)), &[of]) = (record.record(), record.versions()) else {
             return Ok(());
         };
-        let mut search = CopySearch::new(record);
-        while !search.is_done() {
-            search = self.search_copies(record, search, Instant::now()).await?;
-        }
-        let mut sent = search.sent;
+        let mut sent = self.all_copies(record).await?.sent;
         // The sites of the record's own bucket are asked for the record.
         sent.retain(|copy| copy.object.bucket != record.bucket());
         if member.is_some() {

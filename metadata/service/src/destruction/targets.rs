@@ -158,6 +158,17 @@ impl Destructions {
         Ok(())
     }
 
+    pub(super) async fn all_copies(
+        &self,
+        target: &DestructionTarget,
+    ) -> Result<CopySearch, MetadataError> {
+        let mut search = CopySearch::new(target);
+        while !search.is_done() {
+            search = self.search_copies(target, search, Instant::now()).await?;
+        }
+        Ok(search)
+    }
+
     /// Goes on with a search until it is done, or until the deadline.
     pub(crate) async fn search_copies(
         &self,

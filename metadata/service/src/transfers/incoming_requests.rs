@@ -273,7 +273,7 @@ impl Transfers {
         {
             return Ok(RequestState::Undecided);
         }
-        if request.key.as_str().ends_with('/') && request.record.length == 0 {
+        if request.key.is_folder() && request.record.length == 0 {
             // The other site cannot name the keys that only this one still has.
             let before = request
                 .before

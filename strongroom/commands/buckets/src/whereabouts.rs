@@ -80,18 +80,13 @@ impl Whereabouts {
     ) -> Result<Self> {
         let patience_ms = patience.map(|it| it.as_secs() * 1000);
         let lines = Vec::from_iter(line_of(record));
-        let found = match Resolution::of(servers, Purpose::Locate { patience_ms }, &lines).await {
-            Err(error) if matches!(error.downcast_ref(), Some(MetadataError::NoSuchCall)) => None,
-            found => Some(found?),
-        };
-        let is_complete = found.as_ref().is_some_and(|it| !it.outcome.is_cut_short);
-        let mut found = found.unwrap_or_default();
+        let mut found = Resolution::of(servers, Purpose::Locate { patience_ms }, &lines).await?;
         let own = (Some(record.bucket()), record.record().map(|it| it.0));
         found.names.retain(|it| (it.id, it.key.as_ref()) != own);
         let copies =
             found.targets(|it| matches!(it.fate, Fate::Copy | Fate::Locked | Fate::OtherCopy));
         let mut equals = found.targets(|it| matches!(it.fate, Fate::Source | Fate::Equal));
-        if !is_complete || equals.len() > MAX_EQUALS {
+        if found.outcome.is_cut_short || equals.len() > MAX_EQUALS {
             eprintln!("strongroom: the list of copies and equal objects is not complete");
         }
         equals.truncate(MAX_EQUALS);

@@ -15,9 +15,9 @@ use seal::md5::Md5;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
-use types::BucketName;
 use types::attributes::ChecksumAlgorithm::{self, Sha256};
 use types::attributes::MarkCheck;
+use types::name::split_version;
 use types::size::MIB;
 
 /// The lengths of parts that S3 clients choose, in MiB.
@@ -76,9 +76,7 @@ pub(super) fn erased_keys<'n>(
 fn ask(target: &Target<'_>, keys: &Value) -> Result<Vec<ErasedKey>> {
     let location = &target.location;
     // An import that is run again compares its source with the version that it has named. The bucket has the marks.
-    let is_version =
-        BucketName::try_from(location.bucket.clone()).is_ok_and(|it| it.version_number().is_some());
-    let source = location.bucket.rsplit_once("--v").filter(|_| is_version);
+    let source = split_version(&location.bucket);
     let request = target
         .client
         .prepare(Method::POST, source.map_or(&location.bucket, |it| it.0));

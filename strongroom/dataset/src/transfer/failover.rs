@@ -191,7 +191,7 @@ fn missing_versions(sender: &Side, mirror: &Side) -> Option<String> {
     };
     let missing: Vec<String> = (sender.versions.iter())
         .filter(|it| !is_there(it))
-        .filter_map(|it| it.name.rsplit_once("--v")?.1.parse::<u32>().ok())
+        .filter_map(|it| Some(types::name::split_version(&it.name)?.1))
         .filter(|number| *number <= AUTOMATIC_VERSIONS)
         .map(|number| format!("v{number}"))
         .collect();

@@ -82,10 +82,8 @@ impl KnownBuckets {
     /// A data set version stands for its bucket. The error is for people.
     pub(super) fn find(&self, wanted: &NamedBucket) -> Result<BucketId, String> {
         let name = &wanted.name;
-        let source = name.version_number().and_then(|_| {
-            let (source, _) = name.as_str().rsplit_once("--v")?;
-            self.by_name.get(&source.to_owned().try_into().ok()?)
-        });
+        let source = types::name::split_version(name.as_str())
+            .and_then(|(source, _)| self.by_name.get(&source.to_owned().try_into().ok()?));
         let mut found = self
             .by_name
             .get(name)

@@ -7,11 +7,9 @@ use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
 use messages::resolution::Fate;
 use messages::takedown::PAGE_ENTRIES;
-use metadata_state::queries::copies::CopySearch;
 use metadata_state::queries::erasure::keys_after;
 use metadata_state::tables::HashedObject;
 use std::collections::BTreeMap;
-use tokio::time::Instant;
 use types::{BucketId, ObjectKey, VersionId};
 
 /// Versions of a record whose copies are not named yet.
@@ -55,13 +53,7 @@ impl Resolver {
             member: None,
             versions: versions.to_vec(),
         };
-        let mut search = CopySearch::new(&record);
-        while !search.is_done() {
-            search = self
-                .destructions
-                .search_copies(&record, search, Instant::now())
-                .await?;
-        }
+        let search = self.destructions.all_copies(&record).await?;
         let found = search.objects.into_iter();
         Ok(found
             .filter(|it| self.buckets.get(it.0.bucket).is_some())

@@ -1,7 +1,6 @@
 //! Selects what the lines of a list name: keys in each Unicode form, folders, and the objects with a sum.
 
 use super::contents::Contents;
-
 use super::{Origin, Record, Resolver};
 use crate::destruction::findings::check_member;
 use crate::side_by_side::side_by_side;
@@ -10,12 +9,10 @@ use messages::metadata::MetadataError;
 use messages::records::ELSEWHERE;
 use messages::resolution::{Fate, ListLine, MAX_LINES, NamedBucket, Names, Purpose, ResolvedName};
 use messages::takedown::{ListEntry, ListSummary, ListedSum, PAGE_ENTRIES};
-use metadata_state::queries::copies::CopySearch;
 use metadata_state::queries::erasure::keys_under;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{LIST, LIST_ENTRIES};
 use std::collections::BTreeSet;
-use tokio::time::Instant;
 use types::folded_name::fold;
 use types::spelling::{composed, unicode_forms};
 use types::{BucketId, ObjectKey, VersionId};
@@ -40,7 +37,7 @@ impl Resolver {
             let number = line.number;
             match self.read_line(line, &mut beside) {
                 Ok(Some((it, wanted)))
-                    if has_folders && wanted.is_empty() && is_folder(&it.record.key) =>
+                    if has_folders && wanted.is_empty() && it.record.key.is_folder() =>
                 {
                     folders.push(it);
                 }
@@ -80,7 +77,7 @@ impl Resolver {
                 versions,
             } => {
                 let id = self.name_exactly(bucket)?;
-                if is_folder(key) && versions.is_empty() && fold(key.as_str()).is_empty() {
+                if key.is_folder() && versions.is_empty() && fold(key.as_str()).is_empty() {
                     return Err(
                         "it names the root of the bucket. To destroy all of it, use --bucket"
                             .to_owned(),
@@ -88,7 +85,7 @@ impl Resolver {
                 }
                 if let Some(member) = member {
                     check_member(member)?;
-                    if is_folder(key) || has_rows(key.as_str()) {
+                    if key.is_folder() || has_rows(key.as_str()) {
                         return Err("only a tar has members. To erase a row, upload the corrected file, and erase the old one with --erase and --object-version".to_owned());
                     }
                 }
@@ -198,7 +195,7 @@ impl Resolver {
                 it.bucket == bucket && it.key.as_str().starts_with(folder.as_str())
             })
         };
-        if is_folder(&key) && forms(&key).into_iter().any(has_keys) {
+        if key.is_folder() && forms(&key).into_iter().any(has_keys) {
             return;
         }
         let fate = if is_elsewhere {
@@ -278,13 +275,7 @@ impl Resolver {
     async fn with_its_forks(&self, id: BucketId) -> Result<Vec<BucketId>, MetadataError> {
         let name = self.buckets.name(id).clone();
         let whole = DestructionTarget::Bucket { id, name };
-        let mut search = CopySearch::new(&whole);
-        while !search.is_done() {
-            search = self
-                .destructions
-                .search_copies(&whole, search, Instant::now())
-                .await?;
-        }
+        let search = self.destructions.all_copies(&whole).await?;
         let forks = search.found().into_iter().map(|it| it.id);
         let forks = forks.filter(|it| self.buckets.get(*it).is_some());
         Ok([id].into_iter().chain(forks).collect())
@@ -456,10 +447,6 @@ fn stored_page(
 fn forms(key: &ObjectKey) -> Vec<ObjectKey> {
     let forms = unicode_forms(key.as_str()).into_iter();
     forms.filter_map(|it| it.try_into().ok()).collect()
-}
-
-fn is_folder(key: &ObjectKey) -> bool {
-    key.as_str().ends_with('/')
 }
 
 /// By its name, since metadata servers do not read data.

@@ -32,7 +32,7 @@ fn identity(filter: &AuditFilter) -> (Vec<String>, Option<String>) {
 /// may hold much that is unrelated, and another site has its own audit.
 pub(super) async fn find(servers: &RemoteMetadata, own: &AuditFilter) -> Result<Related> {
     let (buckets, named) = (all_buckets(servers).await?, own.buckets[0].as_str());
-    let source = named.rsplit_once("--v").map_or(named, |it| it.0);
+    let source = types::name::split_version(named).map_or(named, |it| it.0);
     let (mut objects, mut others) = (BTreeSet::new(), BTreeSet::new());
     let mut related = Related::default();
     let keys = match own.object.as_deref() {
