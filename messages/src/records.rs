@@ -73,6 +73,8 @@ pub enum TargetOutcome {
     /// No version of the shard had the member, or the record is only [`ELSEWHERE`], so nothing was erased.
     NotFound,
     Outstanding,
+    /// All that was approved is erased, but an object of the record's length could not be compared with it.
+    NotChecked,
 }
 
 impl fmt::Display for TargetOutcome {
@@ -81,6 +83,7 @@ impl fmt::Display for TargetOutcome {
             Self::Erased => "erased",
             Self::NotFound => "NOT FOUND",
             Self::Outstanding => "OUTSTANDING",
+            Self::NotChecked => "NOT CHECKED",
         })
     }
 }

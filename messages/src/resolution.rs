@@ -204,6 +204,8 @@ pub enum Fate {
     Equal,
     /// Its key is spelled almost like a record's.
     Similar,
+    /// It is as long as a record, and the two have no kind of digest in common.
+    SameLength,
     /// Another content of a record's key.
     OtherContent,
     /// A copy of another content of a record's key.

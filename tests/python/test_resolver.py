@@ -2,12 +2,15 @@
 
 import contextlib
 import hashlib
+import io
 import json
+import random
 import unicodedata
 from types import SimpleNamespace
 
 import pytest
 import urllib3
+from boto3.s3.transfer import TransferConfig
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from halls import Hall, end_waiting_time
@@ -243,3 +246,34 @@ def test_the_reason_is_the_first_operators(taken):
     assert "goes: in the folder" in a.run(f"{erase} --reason first")
     assert "Other requests wait" in a.run(f"{erase} --reason other --after 2d", **SECOND)
     assert "first operator's reason: first" in a.run(f"{erase} --reason other", **SECOND)
+
+
+def test_uploads_in_other_parts_are_compared_or_named(tmp_path):
+    record, other = (random.Random(seed).randbytes(11 << 20) for seed in (1, 2))
+    uploads = {
+        "record": (record, 8, "CRC32"),
+        "in-one-part": (record, 16, "CRC32"),
+        "in-smaller-parts": (record, 5, "CRC32"),
+        "unknown": (record, 5, "SHA1"),
+        "other-crc": (other, 5, "CRC32"),
+        "other-etag": (other, 8, "SHA1"),
+    }
+    with contextlib.closing(Hall("hall-a", tmp_path, "SECRET", False)) as a:
+        a.s3.create_bucket(Bucket="corpus")
+        for key, (body, part, algorithm) in uploads.items():
+            config = TransferConfig(multipart_threshold=part << 20, multipart_chunksize=part << 20)
+            extra = {"ChecksumAlgorithm": algorithm}
+            a.s3.upload_fileobj(io.BytesIO(body), "corpus", key, extra, Config=config)
+        erase = "strongroom destroy begin --reason parts --erase corpus/record"
+        twins, others = ("in-one-part", "in-smaller-parts"), {"unknown": "same_length"}
+        shown = fates(a.json(f"{erase} --dry-run")["names"])
+        assert shown == {"record": "listed"} | dict.fromkeys(twins, "equal") | others
+        asked = a.json(f"{erase} --with-related --after 1h")
+        assert fates(asked["names"]) == shown | dict.fromkeys(twins, "added")
+        a.run(asked["command"], **SECOND)
+        end_waiting_time(a)
+        finish(a)
+        verified, findings = receipt(a)
+        assert keys(a, "corpus") == {"unknown", "other-crc", "other-etag"}
+        assert {it["outcome"] for it in findings.values()} == {"not_checked"}
+        assert "STAYS: same length, not compared: corpus/unknown" in verified

@@ -150,7 +150,8 @@ def check_answers(life: Life, bucket: Bucket, mirror: Bucket, erasure: Destructi
     """If a receipt says that the other sites do not have the record, no name there yields it."""
     finding = finding_of(erasure, verified_receipt(life, bucket.site, erasure.number))
     answers = [it["answer"] for it in finding.get("sites", ())]
-    if finding["outcome"] != "erased" or not answers or None in answers or "declined" in answers:
+    is_erased = finding["outcome"] in ("erased", "not_checked")
+    if not is_erased or not answers or None in answers or "declined" in answers:
         return
     # Another write of the same content may have been sent since.
     again = {it.number for it in bucket.past[erasure.key] if it.write not in erasure.named}

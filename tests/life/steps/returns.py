@@ -10,7 +10,7 @@ from pathlib import Path
 from .. import contents
 from ..findings import Promise
 from ..life import Life
-from ..model import Bucket, Entry
+from ..model import KEYS, Bucket, Entry
 from ..s3 import Response
 from .datasets import upload
 from .marks import check_marks
@@ -60,6 +60,22 @@ def send(life: Life, bucket: Bucket, key: str, entry: Entry, checksum: str) -> R
     response = life.s3(bucket, "complete_multipart_upload", **at, MultipartUpload={"Parts": parts})
     life.s3(bucket, "abort_multipart_upload", **at)
     return response
+
+
+def twins(life: Life) -> Iterator[tuple[Bucket, str, str, str]]:
+    for bucket in life.writable():
+        view = bucket.view()
+        files = [key for key, it in view.items() if len(it.body) in contents.SIZES.values()]
+        yield from each([bucket], files, [key for key in KEYS if key not in view], CLIENTS)
+
+
+@step("returns", 4, twins)
+def upload_twin(life: Life, bucket: Bucket, key: str, to: str, how: str) -> None:
+    """Another client uploads the same file. No receipt calls the first one erased while it stays."""
+    (further_key, checksum), first = CLIENTS[how], bucket.view()[key]
+    entry = replace(Entry(first.number, first.body, life.new_write()), key=further_key)
+    response = send(life, bucket, to, entry, checksum)
+    note_write(bucket, to, entry, accepted(clear(response)))
 
 
 @step("returns", 4, marked)

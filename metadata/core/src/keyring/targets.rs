@@ -29,6 +29,9 @@ pub struct DestroyedTarget {
     pub names: Vec<messages::resolution::ResolvedName>,
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub has_more_names: bool,
+    /// Whether an object of its length could not be compared with it.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub is_uncompared: bool,
 }
 
 impl From<DestructionTarget> for DestroyedTarget {
@@ -41,6 +44,7 @@ impl From<DestructionTarget> for DestroyedTarget {
             sent: Vec::new(),
             names: Vec::new(),
             has_more_names: false,
+            is_uncompared: false,
         }
     }
 }

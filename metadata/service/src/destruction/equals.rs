@@ -1,9 +1,11 @@
 //! Finds objects by their bytes: those with a listed sum, and those that are equal to a record without being its copy, such as
-//! its source, its former name or a second upload. It also finds the keys that are spelled almost like a record's.
+//! its source, its former name or a second upload. It also finds the keys that are spelled almost like a record's, and the
+//! objects that are as long as a record and cannot be compared with it.
 //!
 //! No index leads to them, so the search walks through buckets. One walk serves any number of records.
 
 use super::Destructions;
+use crate::objects::fingerprint::{DigestKinds, Fingerprint};
 use crate::transfers::held_requests::sums_of;
 use crate::transfers::outgoing_requests::Subject;
 use messages::metadata::MetadataError;
@@ -13,16 +15,20 @@ use metadata_state::queries::erasure::equals::{Candidate, WalkPosition, Wanted, 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::folded_name::fold;
-use types::{Attributes, BucketId, ObjectKey, VersionId};
+use types::{Attributes, BucketId, ObjectKey, TenantId, VersionId};
 
 /// What a search looks for.
 #[derive(Clone, Default)]
 pub(super) struct Sought {
     wanted: Arc<Wanted>,
     versions: Vec<Subject>,
-    /// Places in `versions`, by each ETag and sum.
+    /// Places in `versions`, by each ETag and digest.
     by_mark: BTreeMap<String, Vec<usize>>,
     by_id: BTreeMap<VersionId, Vec<usize>>,
+    /// Places in `groups`.
+    by_length: BTreeMap<(TenantId, u64), BTreeMap<DigestKinds, usize>>,
+    /// The places of records with one length and the same kinds of digests. An object is compared with all of them or none.
+    groups: Vec<BTreeSet<u32>>,
     sums: BTreeSet<ListedSum>,
     /// The length tells the algorithm.
     sum_lengths: BTreeSet<usize>,
@@ -32,6 +38,8 @@ pub(super) struct Match {
     pub(super) object: Candidate,
     /// The places of the records that it equals.
     pub(super) records: BTreeSet<u32>,
+    /// If it equals none: the groups of records that it may equal.
+    pub(super) uncompared: Vec<usize>,
     pub(super) sums: Vec<ListedSum>,
     is_source: bool,
 }
@@ -69,6 +77,7 @@ impl Destructions {
                 matches.push(Match {
                     object,
                     records: BTreeSet::new(),
+                    uncompared: Vec::new(),
                     sums: Vec::new(),
                     is_source: false,
                 });
@@ -83,18 +92,32 @@ impl Destructions {
                 Err(MetadataError::RowDamaged | MetadataError::NoSuchBucket) => continue,
                 attributes => attributes?,
             };
-            let own = sums_of(&attributes);
-            let (records, sums) = (
-                sought.records_in(&object, &attributes, &own),
-                sought.listed(&object, &own),
-            );
+            let (mut records, mut uncompared) = (BTreeSet::new(), Vec::new());
+            let length = (object.tenant, object.head.length.get());
+            if sought.wanted.lengths.contains(&length) {
+                let name = (object.bucket, &object.key);
+                let own = self.objects.fingerprint(name, &object.head, &attributes);
+                let own = match own.await {
+                    Err(MetadataError::NoSuchBucket) => continue,
+                    own => own?,
+                };
+                records = sought.records_in(&object, &attributes, &own);
+                // A record's rewritten shard still has its first ETag.
+                let is_known = sought.with_mark(attributes.first_etag()).next().is_some();
+                if records.is_empty() && !is_known {
+                    uncompared = sought.uncompared(length, &own);
+                }
+            }
+            let sums = sought.listed(&object, &sums_of(&attributes));
             unknown += u64::from(sums.is_none());
             let sums = sums.unwrap_or_default();
-            if !records.is_empty() || !sums.is_empty() || !object.spelled_like.is_empty() {
+            let is_like_a_record = !records.is_empty() || !uncompared.is_empty();
+            if is_like_a_record || !sums.is_empty() || !object.spelled_like.is_empty() {
                 matches.push(Match {
                     is_source: object.copies.iter().any(|it| sought.by_id.contains_key(it)),
                     object,
                     records,
+                    uncompared,
                     sums,
                 });
             }
@@ -124,7 +147,7 @@ impl Sought {
             Arc::make_mut(&mut self.wanted),
             fold(key.as_str().trim_start()),
         );
-        if is_absent || key.as_str().ends_with('/') {
+        if is_absent || key.is_folder() {
             wanted.spell(bucket, format!("{folded}/"), place);
         }
         wanted.spell(bucket, folded, place);
@@ -141,9 +164,22 @@ impl Sought {
             wanted
                 .lengths
                 .extend(it.tenant.map(|tenant| (tenant, it.record.length)));
+            if let Some((tenant, own)) = it.tenant.zip(it.fingerprint.as_ref()) {
+                let groups = self.by_length.entry((tenant, it.record.length));
+                let group = *groups
+                    .or_default()
+                    .entry(own.kinds())
+                    .or_insert(self.groups.len());
+                if group == self.groups.len() {
+                    self.groups.push(BTreeSet::new());
+                }
+                self.groups[group].insert(it.at.1);
+            }
+            let digests = it.fingerprint.iter().flat_map(|it| it.digests.values());
             let marks = it
                 .sums
                 .iter()
+                .chain(digests)
                 .chain(&it.record.later_etags)
                 .chain([&it.record.etag]);
             for mark in BTreeSet::from_iter(marks) {
@@ -151,6 +187,7 @@ impl Sought {
                 let last = places.last().map(|at| &self.versions[*at]);
                 if last.is_none_or(|last| {
                     (last.at, last.tenant, &last.record) != (it.at, it.tenant, &it.record)
+                        || last.fingerprint != it.fingerprint
                 }) {
                     places.push(self.versions.len());
                 }
@@ -179,17 +216,34 @@ impl Sought {
             .map(|at| &self.versions[*at])
     }
 
+    /// The places of its records. There is at least one.
+    pub(super) fn group(&self, group: usize) -> &BTreeSet<u32> {
+        &self.groups[group]
+    }
+
+    fn uncompared(&self, length: (TenantId, u64), own: &Fingerprint) -> Vec<usize> {
+        let (kinds, groups) = (own.kinds(), self.by_length.get(&length));
+        let groups = groups.into_iter().flatten();
+        let groups = groups.filter(|(it, _)| !it.can_be_compared(&kinds));
+        groups.map(|(_, group)| *group).collect()
+    }
+
     fn records_in(
         &self,
         object: &Candidate,
         attributes: &Attributes,
-        sums: &[String],
+        own: &Fingerprint,
     ) -> BTreeSet<u32> {
         let length = object.head.length.get();
         let by_etag = self
             .with_mark(attributes.first_etag())
             .filter(|it| it.record.is_in(length, attributes));
-        let by_sum = sums.iter().flat_map(|sum| self.with_mark(sum));
+        let by_sum = own.digests.values().flat_map(|sum| self.with_mark(sum));
+        let by_sum = by_sum.filter(|it| {
+            !it.fingerprint
+                .as_ref()
+                .is_some_and(|it| it.contradicts(own))
+        });
         // A copy in parts has another ETag than its source.
         let copies = object
             .copies

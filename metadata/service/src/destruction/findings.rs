@@ -196,6 +196,7 @@ fn finding(
         equal,
         names,
         has_more_names,
+        is_uncompared,
         ..
     }: DestroyedTarget,
 ) -> Result<Option<TargetFinding>, StoreError> {
@@ -221,6 +222,7 @@ fn finding(
                 (1.., ..) => TargetOutcome::Outstanding,
                 (0, 0, Some(_)) => TargetOutcome::NotFound,
                 _ if target.versions() == [ELSEWHERE] => TargetOutcome::NotFound,
+                _ if is_uncompared => TargetOutcome::NotChecked,
                 _ => TargetOutcome::Erased,
             };
             (outcome, counts)

@@ -39,6 +39,9 @@ pub(super) struct Remains {
     counted: BTreeMap<u32, Vec<VersionId>>,
     next: Option<WalkPosition>,
     equal: BTreeMap<u32, EqualVersions>,
+    /// The groups of records that some object may equal, and their records.
+    uncompared_groups: BTreeSet<usize>,
+    uncompared: BTreeSet<u32>,
     keys: BTreeSet<(BucketId, ObjectKey)>,
     /// Below that feature level, the erasures note no copies, and some names alone would mislead.
     has_names: bool,
@@ -141,6 +144,7 @@ impl Destructions {
         if !remains.has_names {
             return Ok(());
         }
+        record.is_uncompared = remains.uncompared.contains(&at.1);
         let mut all = remains.names.of(at.1);
         if remains.with_names.contains(&at.1) {
             all = self
@@ -255,6 +259,24 @@ impl Remains {
             (false, false) => self
                 .names
                 .note(&found, found.fate(), found.records.iter().copied()),
+            (false, true) if !found.uncompared.is_empty() && self.has_names => {
+                for &group in &found.uncompared {
+                    if self.uncompared_groups.insert(group) {
+                        self.uncompared.extend(self.sought.group(group));
+                    }
+                }
+                let records = self.sought.group(found.uncompared[0]).iter().copied();
+                // More would cost the records times the objects.
+                let records = records.take(MAX_NAMED);
+                match is_listed || found.object.spelled_like.is_empty() {
+                    true => self.names.note(&found, Fate::SameLength, records),
+                    false => self.names.note(
+                        &found,
+                        Fate::Similar,
+                        found.object.spelled_like.iter().copied(),
+                    ),
+                }
+            }
             (false, true) if !is_listed => {
                 self.names.note(
                     &found,
@@ -297,6 +319,8 @@ impl Remains {
         let is_left = |index| self.counted.contains_key(&index) || self.equal.contains_key(&index);
         let outcome = if self.stored_sums.contains(&target) || erased().any(is_left) {
             TargetOutcome::Outstanding
+        } else if erased().any(|it| self.uncompared.contains(&it)) {
+            TargetOutcome::NotChecked
         } else {
             erased()
                 .next()

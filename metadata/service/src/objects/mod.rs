@@ -9,6 +9,7 @@ mod descriptions;
 mod digests;
 mod encryption;
 mod fence;
+pub(crate) mod fingerprint;
 mod guards;
 pub(crate) mod marks;
 mod object_lock;

@@ -141,6 +141,7 @@ impl Transfers {
             record: RecordIdentity::default(),
             tenant: None,
             sums: Vec::new(),
+            fingerprint: None,
             mark: None,
         };
         let Some((head, row)) = found.await? else {
@@ -153,6 +154,8 @@ impl Transfers {
         };
         subject.record = RecordIdentity::of(head.length.get(), &attributes, Vec::new());
         (subject.tenant, subject.sums) = (Some(row.bucket.tenant), sums_of(&attributes));
+        let object = (bucket, &subject.key);
+        subject.fingerprint = Some(self.objects.fingerprint(object, &head, &attributes).await?);
         Ok(Some(subject))
     }
 

@@ -46,11 +46,13 @@ pub(crate) struct Subject {
     pub(crate) member: Option<String>,
     pub(crate) version: VersionId,
     pub(crate) record: RecordIdentity,
-    /// Only the search for equal objects needs these two.
+    /// Only the search for equal objects needs these three.
     #[serde(default)]
     pub(crate) tenant: Option<TenantId>,
     #[serde(default)]
     pub(crate) sums: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fingerprint: Option<crate::objects::fingerprint::Fingerprint>,
     /// What it leaves in its bucket, even if its owner deletes it first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) mark: Option<metadata_state::tables::NewMark>,
@@ -96,6 +98,7 @@ impl Transfers {
             record: RecordIdentity::of(head.length.get(), &attributes, ranges),
             tenant: None,
             sums: Vec::new(),
+            fingerprint: None,
             mark: None,
         };
         self.ask_sites_for(subject).await

@@ -54,6 +54,7 @@ impl Transfers {
                     record: record.clone(),
                     tenant: None,
                     sums: Vec::new(),
+                    fingerprint: None,
                     mark: None,
                 };
                 self.sites_to_ask(&subject).await?

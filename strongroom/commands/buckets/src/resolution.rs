@@ -225,6 +225,12 @@ impl Resolution {
                 "A member goes if its shard has it. Only the erasure looks inside.".to_owned(),
             );
         }
+        if let count @ 1.. = self.count(|it| it == Fate::SameLength) {
+            all.push(format!(
+                "NOT CHECKED, since no kind of checksum is in common with a record of the same length: {}. Compare the bytes, and list those that are records.",
+                plural(count, "name", "names")
+            ));
+        }
         if let count @ 1.. = self.outcome.not_checked {
             let versions = plural(count, "object version", "object versions");
             all.push(format!(
@@ -280,6 +286,7 @@ pub(crate) fn words(fate: Fate) -> &'static str {
         Fate::Source => "STAYS: source",
         Fate::Equal => "STAYS: same bytes",
         Fate::Similar => "STAYS: similar name",
+        Fate::SameLength => "STAYS: same length, not compared",
         Fate::OtherContent => "stays: other content",
         Fate::OtherCopy => "stays: copy of other content",
         Fate::Guessed => "stays: other shard, perhaps a copy",

@@ -126,6 +126,11 @@ impl Resolver {
     fn fates(&self, found: &Match) -> Vec<(Fate, usize)> {
         let object = &found.object;
         let equal = found.records.iter().map(|&at| (found.fate(), at as usize));
+        let uncompared = found
+            .uncompared
+            .iter()
+            .filter_map(|&group| self.sought.group(group).first());
+        let uncompared = uncompared.map(|&at| (Fate::SameLength, at as usize));
         let similar = object.spelled_like.iter().map(|&at| {
             match self.origins[at as usize].record.key == object.key {
                 true => (Fate::OtherContent, at as usize),
@@ -133,7 +138,7 @@ impl Resolver {
             }
         });
         let mut by_member = BTreeMap::<_, (Fate, usize)>::new();
-        for (mut fate, origin) in equal.chain(similar) {
+        for (mut fate, origin) in equal.chain(similar).chain(uncompared) {
             let member = &self.origins[origin].record.member;
             let own = Record {
                 bucket: object.bucket,
@@ -148,7 +153,10 @@ impl Resolver {
                 fate = Fate::OtherContent;
             }
             if !self.is_taken(object.head.version, member.as_ref()) {
-                by_member.entry(member).or_insert((fate, origin));
+                let first = by_member.entry(member).or_insert((fate, origin));
+                if fate == Fate::SameLength && first.0 == Fate::OtherContent {
+                    *first = (fate, origin);
+                }
             }
         }
         by_member.into_values().collect()

@@ -8,14 +8,14 @@
 //! | otherwise, a kind of digest in common | different |
 //! | otherwise | not known, which counts as the same |
 
-use icu_normalizer::ComposingNormalizerBorrowed;
+use crate::objects::fingerprint::comparable_checksums;
 use messages::metadata::ContentDigests;
 use metadata_core::keyring::sealed_values::PartFacts;
 use metadata_state::tables::{HashedObject, MarkRow, MarkedDigest, ShortTag};
 use seal::mark::MarkKey;
-use types::attributes::{Checksum, ChecksumKind, CrcCombiner, MarkCheck};
 use types::id::BucketId;
 use types::name::ObjectKey;
+use types::spelling::composed;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Likeness {
@@ -33,7 +33,7 @@ pub(super) struct Tagger {
 impl Tagger {
     /// Both Unicode forms of a name get the same tags, since a copy of a delivery may have the other one.
     pub(super) fn new(key: MarkKey, bucket: BucketId, name: &ObjectKey) -> Self {
-        let name = ComposingNormalizerBorrowed::new_nfc().normalize(name.as_str());
+        let name = composed(name.as_str());
         let digest = key.tag(&[&bucket.to_be_bytes(), name.as_bytes()]);
         let object = HashedObject { bucket, digest };
         Self { key, object }
@@ -51,17 +51,9 @@ impl Tagger {
             value: self.tag("etag", &[etag.as_bytes()]),
         };
         let mut digests: Vec<_> = content.etags.iter().map(of_etag).collect();
-        let layout = parts.iter().flat_map(|it| it.length.get().to_be_bytes());
-        let layout: Vec<u8> = layout.collect();
-        for sum in content.checksums.iter().chain(&combined_crcs(parts)) {
-            // A checksum of checksums depends on where the parts end.
-            let layout = match sum.kind {
-                ChecksumKind::FullObject => &[][..],
-                _ if parts.is_empty() => continue,
-                _ => &layout[..],
-            };
+        for (sum, layout) in comparable_checksums(&content.checksums, parts) {
             let algorithm = types::codec::encode(&sum.algorithm);
-            let kind = self.tag("kind", &[&algorithm[..], layout]);
+            let kind = self.tag("kind", &[&algorithm[..], &layout]);
             let digest = MarkedDigest {
                 kind: Some(kind),
                 value: self.tag("value", &[&kind.to_be_bytes(), &sum.value]),
@@ -106,30 +98,11 @@ pub(super) fn likeness(erased: &MarkRow, new: &MarkRow) -> Likeness {
     }
 }
 
-/// The CRCs of all bytes, of each algorithm that every part has.
-fn combined_crcs(parts: &[PartFacts]) -> Vec<Checksum> {
-    let combine = |algorithm| {
-        let mut crc = CrcCombiner::new(algorithm).filter(|_| !parts.is_empty())?;
-        for part in parts {
-            let sum = part.checksums.iter().find(|it| it.algorithm == algorithm)?;
-            crc.append(&sum.value, part.length.get());
-        }
-        Some(Checksum {
-            algorithm,
-            kind: ChecksumKind::FullObject,
-            value: crc.finish(),
-        })
-    };
-    MarkCheck::OF_PARTS
-        .into_iter()
-        .filter_map(combine)
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use types::attributes::ChecksumAlgorithm::{self, Crc32, Sha256};
+    use types::attributes::{Checksum, ChecksumKind};
 
     fn mark(length: u64, etag: &str, sums: &[(ChecksumAlgorithm, u8)], lacks: bool) -> MarkRow {
         let name = "record".to_owned().try_into().unwrap();

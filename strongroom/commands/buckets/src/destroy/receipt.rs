@@ -172,9 +172,9 @@ fn list_rows(receipt: &DestructionReceipt, names: &KnownNames<'_>) -> Vec<Vec<St
             TargetOutcome::NotFound,
             TargetOutcome::Outstanding,
         ];
-        kinds
-            .map(|kind| format!("{} {kind}", all.iter().filter(|it| **it == kind).count()))
-            .join(", ")
+        let unchecked = Some(TargetOutcome::NotChecked).filter(|it| all.contains(it));
+        let total = |kind| format!("{} {kind}", all.iter().filter(|it| **it == kind).count());
+        Vec::from_iter(kinds.into_iter().chain(unchecked).map(total)).join(", ")
     };
     let mut add = |name: &str, value| rows.push(vec![name.to_owned(), value]);
     add("list", list.digest.clone());
@@ -232,14 +232,17 @@ fn has_erased_all(receipt: &DestructionReceipt, site: &str) -> bool {
                 Some(ErasureAnswer::Followed(_) | ErasureAnswer::NotHeld)
             )
         };
-        (finding.outcome == TargetOutcome::Erased || finding.target.versions() == [ELSEWHERE])
+        (matches!(
+            finding.outcome,
+            TargetOutcome::Erased | TargetOutcome::NotChecked
+        ) || finding.target.versions() == [ELSEWHERE])
             && !answers.is_empty()
             && answers.iter().all(|it| is_gone(it.answer))
     };
     !receipt.findings.is_empty()
         && (receipt.list.is_some() || receipt.targets.len() == receipt.findings.len())
         // No site is asked for a sum.
-&& receipt.sums.iter().all(|it| it.outcome == TargetOutcome::Erased)
+        && receipt.sums.iter().all(|it| it.outcome == TargetOutcome::Erased)
         && receipt.findings.iter().all(has_erased)
 }
 
@@ -267,6 +270,9 @@ fn finding_rows(finding: &TargetFinding, names: &KnownNames<'_>) -> Vec<Vec<Stri
         TargetOutcome::NotFound => {
             "; no version of the shard had such a member, so nothing was erased".to_owned()
         }
+        TargetOutcome::NotChecked => format!(
+            "; an object of the same length could not be compared with it; erased from: {erased}"
+        ),
         TargetOutcome::Outstanding => {
             format!("; object versions that have it, or may: {remaining}; erased from: {erased}")
         }
