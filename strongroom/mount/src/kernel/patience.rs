@@ -14,6 +14,16 @@ use tokio::time::{Instant, sleep};
 const TICK: Duration = Duration::from_millis(100);
 /// It looks for a signal only so often: that reads a file, and thousands of requests may wait.
 const SIGNAL_TICK: Duration = Duration::from_secs(1);
+/// Each signal that ends a process shows as SIGKILL. Schedulers announce the end of a job with SIGTERM or a user's signal.
+const STOPPING: [Signal; 7] = [
+    Signal::KILL,
+    Signal::INT,
+    Signal::TERM,
+    Signal::HUP,
+    Signal::QUIT,
+    Signal::USR1,
+    Signal::USR2,
+];
 
 /// The requests whose threads have got a signal lately, the newest last.
 static INTERRUPTED: Mutex<VecDeque<(RequestId, Instant)>> = Mutex::new(VecDeque::new());
@@ -112,7 +122,7 @@ impl Asker {
         all.push_back((request, Instant::now()));
     }
 
-    /// Whether it was killed, or has got Ctrl-C. The kernel lets neither take effect before the mount has answered.
+    /// Whether it was killed, or is told to stop or to save. No handler runs before the mount has answered.
     ///
     /// FUSE's interrupts come for every signal, such as that of a child that has ended. Few programs expect an open to
     /// fail for that, so they count only for a thread that cannot be seen.
@@ -125,7 +135,6 @@ impl Asker {
             (sets.has("SigPnd", signal) || sets.has("ShdPnd", signal))
                 && !sets.has("SigBlk", signal)
         };
-        // Each signal that ends a process shows as SIGKILL.
-        is_pending(Signal::KILL) || is_pending(Signal::INT)
+        STOPPING.into_iter().any(is_pending)
     }
 }
