@@ -26,7 +26,7 @@ use crate::content::Content;
 use crate::lease::LeaseTerms;
 use crate::names::Names;
 use crate::notices::notice;
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use janitor::Janitor;
 use mount_point::{MountPoint, device_at};
@@ -97,9 +97,18 @@ impl Mount {
         })
     }
 
-    /// Returns when somebody else has unmounted the folder, and its last file is closed.
+    /// Returns when somebody else has unmounted the folder, and its last file is closed. Fails if the connection was aborted.
     pub(crate) async fn unmounted(&mut self) -> Result<()> {
-        (&mut self.ended).await?.context("serving the folder")
+        (&mut self.ended).await?.context("serving the folder")?;
+        // FUSE ends both in the same way, but an abort leaves the folder mounted.
+        let folder = &self.mount_point.path;
+        let is_own = device_at(folder).is_ok_and(|it| it == self.device);
+        ensure!(
+            !(is_own && mount_point::is_dead(folder)?),
+            "the mount at {} was aborted, as by `umount -f`, and its reads fail; mount it again",
+            folder.display()
+        );
+        Ok(())
     }
 
     /// Returns when no file is in use, or after this time.

@@ -89,8 +89,8 @@ pub(super) fn abort_file(device: u64) -> String {
     format!("/sys/fs/fuse/connections/{device}/abort")
 }
 
-/// Unmounts what a killed mount has left. Returns whether there was such a mount.
-pub(super) fn unmount_if_dead(folder: &Path) -> Result<bool> {
+/// Whether the folder has a mount that was killed or aborted.
+pub(super) fn is_dead(folder: &Path) -> Result<bool> {
     let ((answer, answered), asked) = (mpsc::channel(), folder.to_owned());
     // The kernel does not keep the answer to `statfs`, so it asks the mount.
     spawn_abandonable(move || answer.send(rustix::fs::statfs(asked).err()));
@@ -101,7 +101,12 @@ pub(super) fn unmount_if_dead(folder: &Path) -> Result<bool> {
             abort_file(device_at(folder)?)
         );
     };
-    if !matches!(error, Some(Errno::NOTCONN | Errno::CONNABORTED)) {
+    Ok(matches!(error, Some(Errno::NOTCONN | Errno::CONNABORTED)))
+}
+
+/// Unmounts what a killed mount has left. Returns whether there was such a mount.
+pub(super) fn unmount_if_dead(folder: &Path) -> Result<bool> {
+    if !is_dead(folder)? {
         return Ok(false);
     }
     // Only root may do that without the helper.
