@@ -1,10 +1,12 @@
 """How a mount begins and ends, and who may use it."""
 
+import contextlib
 import os
 import shutil
 import signal
 import stat
 import subprocess
+import sys
 import threading
 from pathlib import Path
 
@@ -95,6 +97,45 @@ def test_a_mount_in_the_background_waits_for_a_gateway(hall, mount, gateways):
     assert os.listdir(mounted.folder) == ["run"]
     assert subprocess.check_output([mounted.folder / "run"]) == b"ran\n"
     shell("umount", mounted.folder)
+
+
+def test_a_mount_in_the_background_keeps_no_pipe_and_no_folder(hall, corpus):
+    home, folder = Path("home").absolute(), Path("detached").absolute()
+    home.mkdir()
+    mount_volume(home, 1)
+    command = [hall.program, "mount", f"s3://{corpus}--v1", "../detached", "--background"]
+    options = {"cwd": home, "env": hall.client_environment(), "capture_output": True, "timeout": 60}
+    assert b"is mounted" in subprocess.run(command, check=True, **options).stdout
+    assert b"has a mount already" in subprocess.run(command, check=False, **options).stderr
+    shell("umount", home)
+    assert (folder / "train/a").read_text() == "text"
+    shell("umount", folder)
+
+
+def test_an_aborted_mount_fails(mount, corpus):
+    aborted = mount(f"s3://{corpus}--v1")
+    held = os.open(aborted.folder / "train/a", os.O_RDONLY)
+    if subprocess.run(["umount", "-f", aborted.folder]).returncode == 0 or not IS_REAL_ROOT:
+        pytest.skip("only the real root can abort a mount")
+    assert aborted.process.wait(30) == 1
+    assert "was aborted" in aborted.log.read_text()
+    with contextlib.suppress(OSError):
+        os.close(held)
+
+
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGUSR1"])
+def test_a_handler_runs_while_its_program_waits_for_the_cluster(
+    hall, mount, corpus, gateways, name
+):
+    mounted = mount(f"s3://{corpus}--v1", "--wait", "600")
+    hall.service("kill", *gateways)
+    program = f"import signal, sys; signal.signal(signal.{name}, lambda *_: sys.exit(7))\n"
+    reader = subprocess.Popen(
+        [sys.executable, "-c", program + "open(sys.argv[1])", mounted.folder / "train/a"]
+    )
+    assert until(lambda: "waiting for the cluster" in mounted.log.read_text())
+    reader.send_signal(signal.Signals[name])
+    assert reader.wait(60) == 7
 
 
 def test_a_reader_in_another_namespace_can_be_killed(hall, mount, corpus, gateways):

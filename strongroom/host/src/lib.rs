@@ -1,7 +1,7 @@
 //! What servers and commands share on the machine that runs them. It knows no command, and starts no server.
 //!
 //! ```text
-//! the process   runtime.rs, background_task.rs, shutdown_signal.rs, process_end.rs
+//! the process   runtime.rs, background_task.rs, shutdown_signal.rs, process_end.rs, working_folder.rs
 //! its files     files.rs                 small files that are complete or absent
 //!               server_folder.rs         what a server keeps where
 //!               config_file.rs           a server's configuration
@@ -41,3 +41,4 @@ pub mod shutdown_signal;
 pub mod size;
 pub mod stdout;
 pub mod typed_secret;
+pub mod working_folder;

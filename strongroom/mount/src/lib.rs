@@ -25,6 +25,7 @@
 #[macro_use]
 extern crate host;
 
+mod background;
 mod cache;
 mod content;
 mod failure;
@@ -38,7 +39,6 @@ mod version;
 use anyhow::{Context, Result, ensure};
 use cache::Cache;
 use cli::client::location::Location;
-use cli::client::own_program::user_command;
 use content::Content;
 use host::process_end::{Exit, at_once};
 use kernel::mount_point::MountPoint;
@@ -48,10 +48,7 @@ use lease::LeaseTerms;
 use names::Names;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use s3_endpoint::S3Endpoint;
-use std::io::{BufRead, BufReader};
-use std::os::unix::process::CommandExt;
 use std::path::{PathBuf, absolute};
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 use version::Version;
@@ -87,6 +84,9 @@ pub struct Options {
     /// Be the process that unmounts the folder after a mount was killed
     #[arg(long, hide = true)]
     janitor: bool,
+    /// Be the process that --background starts
+    #[arg(long, hide = true)]
+    detached: bool,
 }
 
 /// Serves the folder until a signal arrives, or until somebody unmounts it.
@@ -107,7 +107,7 @@ pub fn run(options: Options) -> Result<()> {
         );
     }
     if options.background {
-        return start_in_background();
+        return background::start();
     }
     // A core dump would contain plaintext and the cache's keys.
     set_dumpable_behavior(DumpableBehavior::NotDumpable).context("turning core dumps off")?;
@@ -125,26 +125,6 @@ fn parse_mode(text: &str) -> Result<u16, &'static str> {
         .ok()
         .filter(|it| *it <= 0o777)
         .ok_or("a mode has three octal digits, such as 555")
-}
-
-/// Runs the same command in a process of its own, and waits for its first line.
-fn start_in_background() -> Result<()> {
-    let words = std::env::args_os()
-        .skip(1)
-        .filter(|it| it != "--background");
-    let mut mount = user_command(&[])
-        .args(words)
-        .process_group(0)
-        .stdout(Stdio::piped())
-        .spawn()?;
-    match BufReader::new(mount.stdout.take().expect("it is piped"))
-        .lines()
-        .next()
-    {
-        Some(line) => host::stdout::write_line(&line?),
-        // It has said why.
-        None => at_once(Exit::Failed as u8),
-    }
 }
 
 async fn serve(options: Options) -> Result<()> {
@@ -173,7 +153,11 @@ async fn serve(options: Options) -> Result<()> {
         },
         terms,
     };
-    let mut mount = Mount::begin(mount_point, names, content, mount_options)?;
+    let begin = || Mount::begin(mount_point, names, content, mount_options);
+    let mut mount = match options.detached {
+        true => background::detach(begin)?,
+        false => begin()?,
+    };
     let (folder, identity) = (options.folder.display(), version.identity());
     let served = async {
         host::stdout::write_line(&format!(

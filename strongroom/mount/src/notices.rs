@@ -20,9 +20,9 @@ static PRINTER: LazyLock<SyncSender<String>> = LazyLock::new(|| {
     let (printer, messages) = sync_channel::<String>(MAX_MESSAGES);
     std::thread::spawn(|| {
         for message in messages {
-            let line = host::terminal::printable(&message);
-            // `eprintln!` would panic if nobody reads any more.
-            drop(writeln!(std::io::stderr(), "strongroom: {line}"));
+            let line = format!("strongroom: {}\n", host::terminal::printable(&message));
+            // `eprintln!` would panic if nobody reads any more. For syslog, a message is one write.
+            drop(std::io::stderr().write_all(line.as_bytes()));
         }
     });
     printer

@@ -83,7 +83,7 @@ impl AwsConfig {
     pub(super) fn read(variables: &Variables, named_profile: Option<&str>) -> Self {
         let credentials = variables.path("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials");
         let files = [variables.config_file(), credentials].map(|path| {
-            let text = read_file(&path);
+            let text = read_file(&host::working_folder::first().join(&path));
             (path, text)
         });
         Self::parse(variables, named_profile, files)

@@ -26,7 +26,9 @@ pub(super) async fn run(line: &str) -> Result<AwsCredentials> {
     let words = shlex::split(line).context("credential_process has an unclosed quote")?;
     let (program, arguments) = words.split_first().context("credential_process is empty")?;
     let mut command = Command::new(program);
-    command.args(arguments);
+    command
+        .args(arguments)
+        .current_dir(host::working_folder::first());
     let printed = tokio::task::spawn_blocking(|| key_program::answer(command, "")).await?;
     printed
         .and_then(|printed| parse(&printed))

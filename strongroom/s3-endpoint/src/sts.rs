@@ -58,7 +58,8 @@ impl Sts {
         role: &Role,
         file: &Path,
     ) -> Result<AwsCredentials> {
-        let token = fs::read_to_string(file).map(Zeroizing::new);
+        let token =
+            fs::read_to_string(host::working_folder::first().join(file)).map(Zeroizing::new);
         let token = token.with_context(|| format!("reading the token in {}", file.display()))?;
         self.ask(role, Proof::WebToken(token.trim())).await
     }
