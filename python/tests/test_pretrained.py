@@ -114,7 +114,7 @@ def test_weights_of_another_format_stay_unless_they_would_be_loaded(store: Store
     for name, text in imported.items():
         store.put("runs", f"a/{name}", text.encode())
     save_pretrained(OLD, ADDRESS)
-    assert loaded() == OLD | imported
+    assert loaded() == OLD and {f"runs/a/{name}" for name in imported} < set(store.objects)
     save_pretrained(Model({"pytorch_model.bin": "new"}), ADDRESS)
     assert set(loaded()) == {"config.json", *imported}
 

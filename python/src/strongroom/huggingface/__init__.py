@@ -5,6 +5,8 @@ memory.
 
     scratch      folders in memory
     folder       a stored folder that changes as a whole or not at all
+    selection    the files that a class needs
+    adapters     PEFT adapters whose base model is in the store
     pretrained   saves and loads one model
     preemption   lets a rank and its workers survive SIGTERM
     trainer      `Trainer` with its checkpoints in the store

@@ -107,6 +107,12 @@ class StoredFolder:
             if wanted not in (None, crc):
                 raise self._damaged(name, "has changed since it was saved")
 
+    def identity(self, names: Iterable[str]) -> str:
+        """Equal for two readers only if `download` gives them the same files."""
+        files = {name: self.files[name] for name in names}
+        tags = {stored: self._listed.get(stored, {}).get("ETag") for stored, _ in files.values()}
+        return json.dumps([self.place, files, tags], sort_keys=True)
+
     def remove(self) -> None:
         # The manifest marks the remains as ours. It hides nothing until a deletion has succeeded.
         self._publish({})
