@@ -1,11 +1,10 @@
 # mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
-"""Random turns with exact shares: in mixtures of order 2, in schedules, and in splits."""
+"""Random turns with exact shares: in mixtures, and in schedules."""
 
 import random
 from collections import Counter
 
 import pytest
-from indexing import index
 
 from strongroom import Lines, Mixture
 from strongroom.interleaving import Interleaving
@@ -62,25 +61,6 @@ def test_a_source_that_is_named_twice_is_one_in_order_2(numbers):
     found = mixture.read(list(map(mixture.order(1, 0), range(len(mixture)))))
     assert sorted(sample for _, sample in found) == list(range(60))
     assert Counter(source for source, _ in found) == {0: 20, 1: 40}
-
-
-@pytest.mark.parametrize(("validation", "held"), [(0.1, 10), (3, 3), (0.75, 75)])
-def test_a_split_divides_all_samples_by_its_seed(numbers, validation, held):
-    source = numbers("web", range(100))
-    training, other = source.split(validation, seed=4)
-    assert len(other) == held and sorted(training[:] + other[:]) == source[:]
-    assert sorted(other.read(list(map(other.order(1, 0), range(held))))) == other[:]
-    index("s3://corpus/web", "lines")
-    assert Lines("corpus", "web").split(validation, seed=4)[1][:] == other[:]
-    assert source.split(validation, seed=5)[1][:] != other[:]
-
-
-def test_a_split_never_changes_and_has_two_parts(numbers):
-    source = numbers("web", range(100))
-    assert source.split(5)[1][:] == [5, 37, 45, 71, 98]
-    for validation in (0, 0.001, 1.0, 100, -1):
-        with pytest.raises(ValueError, match="each part needs at least one"):
-            source.split(validation)
 
 
 def test_sources_are_sequences_that_read_batches(numbers, store):

@@ -116,10 +116,10 @@ def test_an_earlier_split_needs_a_list_once_validation_was_read(
 ) -> None:
     put(store, [f"d/{name}.jsonl" for name in (".a", "^", "a", "b", "e/a")])
     keys = [f"d/{name}.jsonl" for name in names.split()]
-    training, _ = source("corpus", keys).split(validation)
+    training, _ = source("corpus", keys).split(validation, by_file=False)
     record = course.record_of(training) | {"at": "the pattern"}
-    given, held = source("corpus", pattern).split(validation)
+    given, held = source("corpus", pattern).split(validation, by_file=False)
     held.read([0])
-    with pytest.raises(ChangedDataError, match=r"release 0\.4.*already read.*list"):
+    with pytest.raises(ChangedDataError, match="earlier release.*already read.*list"):
         course.restored(given, record)
     assert course.restored(training, record) is training

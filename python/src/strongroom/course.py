@@ -14,6 +14,7 @@ A record is JSON, and has no names: only digests.
 from __future__ import annotations
 
 import logging
+import math
 import re
 from collections import defaultdict
 from itertools import product
@@ -24,7 +25,7 @@ from strongroom.errors import ChangedDataError
 from strongroom.grown import Grown, grown, latest
 from strongroom.mixture import Mixture
 from strongroom.recipe import Recipe, Stage
-from strongroom.source import Samples, Source, address_of, contents_of, short_digest
+from strongroom.source import Samples, Source, address_of, contents_of, short_digest, splits_of
 
 Record = dict[str, Any]
 MARKED_FILES = 8
@@ -61,8 +62,9 @@ def restored(given: Samples[Any], record: Record) -> Samples[Any] | None:
         mixture, matches = _matched(given, record)
         return _as_recorded(mixture, matches, record)
     found = given if _is_same(given, record) else None
-    if found is None and isinstance(given, Source) and "pin" in record:
-        found = given.pinned(record["pin"])
+    if found is None and isinstance(given, Source):
+        pin = record.get("pin")
+        found = given.pinned(pin) if pin else given.unpinned(lambda it: _is_same(it, record))
     if not isinstance(found, Source) or "joined" not in record:
         return found
     epoch, position, of_earlier = record["joined"]
@@ -162,7 +164,9 @@ def _matched(given: Mixture, record: Record) -> tuple[Mixture, list[int | None]]
             return found_by[way, address and short_digest(address)]
         if way == "id":
             return found_by[way, _words(source)[0]]
-        return [it for it in found_by[way, _folder(address)] if saved[it]["samples"] < len(source)]
+        # The split of an earlier release may have more samples of the same files.
+        most = math.inf if splits_of(source) else len(source)
+        return [it for it in found_by[way, _folder(address)] if saved[it]["samples"] < most]
 
     sources, taken = list(given.sources), set()
     matches: list[int | None] = [None] * len(given.members)

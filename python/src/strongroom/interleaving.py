@@ -21,8 +21,19 @@ class Interleaving:
     def __init__(self, first: int, total: int, seed: object) -> None:
         self._rare, self._total = min(first, total - first), total
         self._is_first_rare = self._rare == first
-        text = f"strongroom interleaving 1 {seed}".encode()
-        self._key = int.from_bytes(hashlib.blake2b(text, digest_size=8).digest(), "big")
+        self._key = self.key_of(seed)
+
+    @staticmethod
+    def key_of(seed: object) -> int:
+        text = f"strongroom interleaving 1 {seed}".encode(errors="surrogatepass")
+        return int.from_bytes(hashlib.blake2b(text, digest_size=8).digest(), "big")
+
+    def with_key(self, key: int) -> Interleaving:
+        """The same shares for another seed. This is quicker than a copy."""
+        other = object.__new__(Interleaving)
+        other._rare, other._total, other._key = self._rare, self._total, key
+        other._is_first_rare = self._is_first_rare
+        return other
 
     def place(self, position: int) -> tuple[bool, int]:
         """Whether a position belongs to the first sequence, and its number in its own sequence."""

@@ -118,7 +118,7 @@ class Mixture(Source[Any]):
     def versions(self) -> dict[str, str]:
         return {name: it for source in self.sources for name, it in versions_of(source).items()}
 
-    def split(self, validation: float | int, seed: int = 0) -> NoReturn:
+    def split(self, validation: float | int, seed: int = 0, *, by_file: bool = True) -> NoReturn:
         raise TypeError("a mixture repeats samples: split each source, and make two mixtures")
 
     def in_order(self, ordering: Ordering) -> Mixture:

@@ -24,21 +24,21 @@ class Ranges:
     """A part that consists of ranges, which are sorted and do not overlap."""
 
     def __init__(self, ranges: Iterable[range]) -> None:
-        self._ranges = [each for each in ranges if each]
-        self._starts = [each.start for each in self._ranges]
-        self._before = [0, *accumulate(map(len, self._ranges))]
+        self.ranges = [each for each in ranges if each]
+        self._starts = [each.start for each in self.ranges]
+        self._before = [0, *accumulate(map(len, self.ranges))]
 
     def __len__(self) -> int:
         return self._before[-1]
 
     def __getitem__(self, number: int) -> int:
         at = bisect_right(self._before, number) - 1
-        return self._ranges[at][number - self._before[at]]
+        return self.ranges[at][number - self._before[at]]
 
     def before(self, index: int) -> int:
         if (at := bisect_right(self._starts, index) - 1) < 0:
             return 0
-        return self._before[at] + min(index - self._starts[at], len(self._ranges[at]))
+        return self._before[at] + min(index - self._starts[at], len(self.ranges[at]))
 
 
 def whole(length: int) -> Part:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import hashlib
 import tempfile
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import islice
 from typing import Any, NamedTuple
@@ -131,6 +131,14 @@ class Objects(Source[Object]):
         del other.keys
         other._list(*self._listed)
         return other
+
+    def files(self) -> Iterator[tuple[str, int]]:
+        """The keys of a list count in full: their last parts may all be the same."""
+        index, named = self._index, self._listed[0] if self._listed else ""
+        folder, start = as_folder(named), start_of(named)
+        start = start[: start.rfind("/") + 1]
+        for key in self.keys if index is None else map(index.key, index.entries()):
+            yield key.removeprefix(folder if key.startswith(folder) else start), 1
 
     def file_marks(self, count: int | None) -> Iterable[str]:
         """Addresses, because small objects of different data sets may have the same bytes."""

@@ -98,6 +98,11 @@ class Shards(IndexedSource[Sample]):
     def reopened(self) -> IndexedSource[Sample] | None:
         return None if isinstance(self._shards, ListedShards) else super().reopened()
 
+    def files(self) -> Iterator[tuple[str, int]]:
+        if isinstance(self._shards, ListedShards):
+            return ((it.name, len(it.key)) for it in self._shards.index.shards)
+        return super().files()
+
     def file_marks(self, count: int | None) -> Iterable[str]:
         return () if isinstance(self._shards, ListedShards) else super().file_marks(count)
 

@@ -122,11 +122,27 @@ class Source(ABC, Generic[S]):
         """The same in every process, because Grain compares it at a resume."""
         return f"{type(self).__name__}({len(self)} samples, {self.fingerprint})"
 
-    def split(self, validation: float | int, seed: int = 0) -> tuple[Source[S], Source[S]]:
-        """The samples for training, and a share or a number of them for validation."""
-        from strongroom.subset import split
+    def split(
+        self, validation: float | int, seed: int = 0, *, by_file: bool = True
+    ) -> tuple[Source[S], Source[S]]:
+        """The samples for training, and a share of them for validation. A data set version can also
+        be split by a number of samples.
 
-        return split(self, validation, seed)
+        `by_file=False` is the split of releases up to 0.5, for the evaluation of their runs.
+        """
+        from strongroom.subset import Rule, split
+
+        return split(self, Rule(validation, seed, by_file))
+
+    def files(self) -> Iterable[tuple[str, int]]:
+        """Of each file in order: its key below the folder that the program has named, and the
+        number of its samples. It is asked of `within_files()`.
+        """
+        return [("", len(self))]
+
+    def within_files(self) -> Source[S]:
+        """The source with samples that lie in one file each."""
+        return self
 
     @property
     def address(self) -> str:
@@ -139,6 +155,10 @@ class Source(ABC, Generic[S]):
 
     def pinned(self, pin: Any) -> Source[S] | None:
         """The source with exactly the files of a pin, if they are all there and unchanged."""
+        return None
+
+    def unpinned(self, is_recorded: Callable[[Source[S]], bool]) -> Source[S] | None:
+        """The source as an earlier release has made it, for a state without a pin."""
         return None
 
     def reopened(self) -> Source[S] | None:

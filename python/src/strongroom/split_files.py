@@ -1,9 +1,10 @@
-"""Which files the parts of a split have, if their source has a pattern.
+"""What the parts of a split share: whether the state of an earlier release has changed them over.
 
-A pattern may have selected other files in release 0.4, and only a loaded state tells that a run
-began with those. All parts must then change over, or validation would get samples of training. A
-program may make each part from a source of its own, and workers may load the state. So equal splits
-of a process and of its workers share one `SplitFiles`, in shared memory. It never changes back.
+Up to release 0.5 a source was split as a whole, and a pattern may have selected other files in 0.4.
+Only a loaded state tells that a run began so. All parts must then change over, or validation would
+get samples of training. A program may make each part from a source of its own, and workers may load
+the state. So equal splits of a process and of its workers share one `SplitFiles`, in shared memory.
+It never changes back.
 """
 
 from __future__ import annotations
@@ -45,8 +46,9 @@ class SplitFiles:
             self._memory[HAS_PIN] = 1
 
     def __reduce__(self) -> tuple[Any, ...]:
+        pin = self.are_earlier and (self.pin() or True)
         # Only a process that is being started can get the memory itself.
-        return files_of, (self._split, self._memory if get_spawning_popen() else None, self.pin())
+        return files_of, (self._split, self._memory if get_spawning_popen() else None, pin)
 
 
 def files_of(split: str, memory: Any = None, pin: Any = None) -> SplitFiles:
@@ -56,5 +58,5 @@ def files_of(split: str, memory: Any = None, pin: Any = None) -> SplitFiles:
     # A spawned worker may have made the same split while it imported the program.
     files._memory = memory or files._memory
     if pin:
-        files.change(pin)
+        files.change(None if pin is True else pin)
     return files

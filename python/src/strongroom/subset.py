@@ -1,18 +1,20 @@
-"""The two parts of a source that is split for training and validation."""
+"""The two parts of a source that is split for training and validation.
+
+Each file is split by itself. Up to release 0.5, the source was split as a whole, and the state of
+such a run changes both parts back to that (`split_files`).
+"""
 
 from __future__ import annotations
 
 import copy
-import logging
-from collections.abc import Iterable, Sequence
-from fractions import Fraction
-from typing import Any, TypeVar
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any, NamedTuple, TypeVar
 
 from strongroom.errors import ChangedDataError
-from strongroom.index.patterns import WILDCARD
-from strongroom.interleaving import Interleaving
 from strongroom.part import Part, Ranges
 from strongroom.reads import Reads
+from strongroom.sides import Within, _Side, even_sides, sides_by_file  # noqa: F401 - in pickles
 from strongroom.source import (
     Order,
     Ordering,
@@ -26,75 +28,74 @@ from strongroom.split_files import files_of
 
 S = TypeVar("S")
 
-_log = logging.getLogger(__name__)
+BY_FILE = "by file"
+"""It ends the fingerprint and the pin."""
 
 
-def split(source: Source[S], validation: float | int, seed: int) -> tuple[Subset[S], Subset[S]]:
-    is_valid = 0 < validation < (len(source) if isinstance(validation, int) else 1)
-    parts = [Subset(source, validation, seed, it) for it in (False, True)] if is_valid else []
-    if not (parts and all(parts)):
+class Rule(NamedTuple):
+    validation: float | int
+    seed: int
+    by_file: bool
+
+    @property
+    def is_count(self) -> bool:
+        return isinstance(self.validation, int)
+
+    def parts(self, given: Source[S]) -> tuple[Subset[S], Subset[S]]:
+        source = given.within_files() if self.by_file else given
+        if self.by_file and not self.is_count:
+            training, held = sides_by_file(source.files(), self.validation, self.seed)
+        else:
+            training, held = even_sides(len(source), self.validation, self.seed)
+        return Subset(given, source, self, training, False), Subset(given, source, self, held, True)
+
+
+def split(source: Source[S], rule: Rule) -> tuple[Subset[S], Subset[S]]:
+    limit = len(source.within_files() if rule.by_file else source) if rule.is_count else 1
+    if not (0 < rule.validation < limit and all(parts := rule.parts(source))):
         raise ValueError(
-            f"validation={validation!r} of {len(source)} samples: it is a share below 1, or a "
+            f"validation={rule.validation!r} of {len(source)} samples: it is a share below 1, or a "
             "number of samples, and each part needs at least one"
         )
-    return parts[0], parts[1]
+    for part in parts:
+        part._is_settled = False
+        part._refusal = _refusal(source, rule)
+    return parts
 
 
-class _Side:
-    """The `Part` of a split."""
-
-    def __init__(self, length: int, validation: float | int, seed: int, is_held: bool) -> None:
-        # A share does not depend on the length, so samples that follow move no earlier one.
-        share = Fraction(str(validation)) / (length if isinstance(validation, int) else 1)
-        self._turns = Interleaving(share.numerator, share.denominator, f"split {seed}")
-        self._is_held = is_held
-        self._length = self.before(length)
-
-    def __len__(self) -> int:
-        return self._length
-
-    def __getitem__(self, number: int) -> int:
-        return self._turns.position(self._is_held, range(self._length)[number])
-
-    def before(self, index: int) -> int:
-        held = self._turns.before(index)
-        return held if self._is_held else index - held
-
-
-class _Within:
-    """A part of a part."""
-
-    def __init__(self, outer: Part, inner: Part) -> None:
-        self._outer, self._inner = outer, inner
-
-    def __len__(self) -> int:
-        return len(self._inner)
-
-    def __getitem__(self, number: int) -> int:
-        return self._outer[self._inner[number]]
-
-    def before(self, index: int) -> int:
-        return self._inner.before(self._outer.before(index))
+def _refusal(source: Source[Any], rule: Rule) -> str | None:
+    """It waits for the first read, since the state of an earlier release may still come."""
+    if not rule.by_file:
+        return None
+    if rule.is_count and not (re.match(r"s3://[^/]+--v\d+/", source.address) or source.versions()):
+        return (
+            f"{source.address or 'the source'} is split by a number of samples, so a further file "
+            "would give validation samples of training. Split it by a share, such as 0.01, or read "
+            "a data set version"
+        )
+    if 2 * len(source.within_files()) < len(source):
+        return (
+            f"the files of {source.address} are so short that a split would leave out most tokens: "
+            "its windows stay within a file. Join the files, or name other files for validation"
+        )
+    return None
 
 
 class Subset(Source[S]):
-    """The samples for validation are spread evenly over the source, which may be sorted."""
+    # These also stand for what the pickles of earlier releases lack.
+    _given: Source[S] | None = None
+    """The source as it was split."""
+    _by_file = False
+    _is_settled = True
+    """No state of another part changes it any more."""
+    _refusal: str | None = None
 
-    _has_followed = False
-
-    def __init__(self, source: Source[S], validation: float | int, seed: int, is_held: bool):
-        self._source, self._validation, self._seed, self._is_held = (
-            source,
-            validation,
-            seed,
-            is_held,
-        )
-        self._part = _Side(len(source), validation, seed, is_held)
+    def __init__(self, given: Source[S], source: Source[S], rule: Rule, part: Part, is_held: bool):
+        self._given, self._source, self._part, self._is_held = given, source, part, is_held
+        self._validation, self._seed, self._by_file = rule
         self.follows_readers = source.follows_readers
-        self._splits = source._splits
-        if not self._splits and WILDCARD.search(source.address):
-            kind = type(source).__name__
-            self._splits = [files_of(f"{kind} {source.address} {validation} {seed}")]
+        name = f"{type(given).__name__} {given.address or given.fingerprint}"
+        self._splits = given._splits or [files_of(f"{name} {rule.validation} {rule.seed}")]
 
     def __len__(self) -> int:
         return len(self._side)
@@ -105,7 +106,8 @@ class Subset(Source[S]):
 
     @property
     def fingerprint(self) -> str:
-        return f"{self._whole.fingerprint}/split/{self._validation}/{self._seed}/{self._is_held:d}"
+        rule = f"{self._validation}/{self._seed}/{self._is_held:d}"
+        return f"{self._whole.fingerprint}/split/{rule}" + f"/{BY_FILE}" * self._rule.by_file
 
     @property
     def sample_bytes(self) -> int | None:
@@ -119,6 +121,8 @@ class Subset(Source[S]):
         return self._whole.versions()
 
     def reads(self, indices: Sequence[int]) -> Reads[list[S | Undecodable]]:
+        if refusal := self._current()._refusal:
+            raise ValueError(refusal)
         for files in self._splits:
             files.note_read(self._is_held)
         side = self._side
@@ -127,54 +131,59 @@ class Subset(Source[S]):
     def name_of(self, index: Any) -> str:
         return self._whole.name_of(self._side[index])
 
+    def files(self) -> Iterator[tuple[str, int]]:
+        """With other names, or a second split would draw the same turns as the first."""
+        side, end, before = self._side, 0, 0
+        for name, count in self._whole.files():
+            end += count
+            earlier, before = before, side.before(end)
+            yield f"{name}/part", before - earlier
+
     def order(self, seed: int | None, epoch: int) -> Order:
         return self._whole.order_of_part(self._side, seed, epoch)
 
     def order_of_part(self, part: Part, seed: int | None, epoch: int) -> Order:
-        return self._whole.order_of_part(_Within(self._side, part), seed, epoch)
+        return self._whole.order_of_part(Within(self._side, part), seed, epoch)
 
     def in_order(self, ordering: Ordering) -> Subset[S]:
         other = copy.copy(self._current())
         other._source = self._whole.in_order(ordering)
+        other._given = self._unsplit.in_order(ordering)
         return other
 
     def poor_order(self, ordering: Ordering) -> str | None:
         return self._whole.poor_order(ordering)
 
     def pin(self) -> Any:
-        pin = self._whole.pin()
-        return pin and [pin, self._validation, self._seed, self._is_held]
+        pin, rule = self._unsplit.pin(), self._rule
+        return pin and [pin, rule.validation, rule.seed, self._is_held, *[BY_FILE] * rule.by_file]
 
     def pinned(self, pin: Any) -> Subset[S] | None:
-        is_same = tuple(pin[1:]) == (self._validation, self._seed, self._is_held)
-        now = self._whole
-        source = now.pinned(pin[0]) if is_same else None
-        if source is None or not self._splits or now._is_earlier:
-            return self._of(source)
-        is_safe = self._has_same_sides(source, now)
-        earlier = now._as_earlier() if source._is_earlier or not is_safe else None
-        if earlier and (found := earlier.pinned(pin[0])):
-            self._check_added(found, earlier)
-            if self._splits[0].may_change(self._is_held):
-                self._splits[0].change(earlier.pin())
-                text = "%s: both parts of the split keep the files that release 0.4 selected. A "
-                text += "program that loads no state needs a list of those keys for the same split"
-                _log.warning(text, now.address)
-                return self._of(found)
-        if source._is_earlier and not is_safe:
-            raise ChangedDataError(
-                f"{source.address} selected other files when release 0.4 began this run, and the "
-                "program has already read from the split, so validation may have samples of "
-                "training. Load the state first, or pass the sorted list of the run's keys"
-            )
-        return self._of(source)
+        by_file = pin[4:] == [BY_FILE]
+        is_same = tuple(pin[1:4]) == (self._validation, self._seed, self._is_held)
+        if not is_same or (by_file and not self._rule.by_file):
+            return None
+        run = self._unsplit.pinned(pin[0])
+        if run is not None and not by_file:
+            self._split_as_a_whole(run)
+        return self._of(run, by_file=by_file)
+
+    def unpinned(self, is_recorded: Callable[[Source[S]], bool]) -> Subset[S] | None:
+        given = self._unsplit
+        run = (given.unpinned(lambda _: True) if isinstance(given, Subset) else None) or given
+        found = self._rule._replace(by_file=False).parts(run)[self._is_held]
+        if not is_recorded(found):
+            return None
+        if not isinstance(given, Subset):
+            self._split_as_a_whole(run)
+        return found
 
     def file_marks(self, count: int | None) -> Iterable[str]:
         """Validation shares the files with training, but no samples."""
         return () if self._is_held else self._whole.file_marks(count)
 
     def reopened(self) -> Subset[S] | None:
-        more = self._of(self._whole.reopened())
+        more = self._of(self._unsplit.reopened(), by_file=self._rule.by_file)
         is_alone = self._whole._is_earlier and not all(it.are_earlier for it in self._splits)
         if is_alone and more and len(more) != len(self):
             raise ChangedDataError(
@@ -183,60 +192,95 @@ class Subset(Source[S]):
             )
         return more
 
-    def added_since(self, earlier: Source[S]) -> Part:
+    def added_since(self, earlier: Source[S]) -> Ranges:
         assert isinstance(earlier, Subset)
-        self._whole.added_since(earlier._whole)
-        return Ranges([range(len(earlier), len(self))])
+        added = self._whole.added_since(earlier._whole)
+        assert isinstance(added, Ranges)
+        side = self._side
+        return Ranges(range(side.before(it.start), side.before(it.stop)) for it in added.ranges)
 
-    def _of(self, source: Source[S] | None) -> Subset[S] | None:
+    def _of(self, source: Source[S] | None, *, by_file: bool) -> Subset[S] | None:
         """The same part of more or fewer files. The other part may still have the present ones."""
         if source is None:
             return None
-        self._check_added(source, self._whole)
-        return Subset(source, self._validation, self._seed, self._is_held)
-
-    def _has_same_sides(self, one: Source[S], other: Source[S]) -> bool:
-        try:
-            self._check_added(one, other)
-        except ChangedDataError:
-            return False
-        return len(one) != len(other) or one._is_earlier == other._is_earlier
-
-    def _check_added(self, source: Source[S], other: Source[S]) -> None:
-        fewer, more = sorted((source, other), key=len)
-        if len(fewer) < len(more) and (
-            isinstance(self._validation, int) or more.added_since(fewer)[0] < len(fewer)
-        ):
+        rule, now = self._rule._replace(by_file=by_file), self._unsplit
+        is_even = rule.is_count or not by_file
+        if is_even and len(source) != len(now) and not self._has_same_sides(source, now):
             raise ChangedDataError(
                 f"files were added to {source.address}, and validation would get samples of "
-                "training. Name the earlier files by a pattern or a list. A split takes further "
-                "files only if it is by a share, and if their names follow all others"
+                "training, because the run has split it as a whole. Name only the run's files, by "
+                "their data set version, a pattern or a list"
             )
+        part = rule.parts(source)[self._is_held]
+        part._refusal = self._refusal if by_file else None
+        return part
+
+    def _split_as_a_whole(self, run: Source[S]) -> None:
+        """Changes all parts of this split over, for the state of an earlier release."""
+        given, rule, [files] = self._unsplit, self._rule, self._splits
+        if isinstance(given, Subset):
+            return
+        if files.may_change(self._is_held):
+            now = run.reopened() if run._is_earlier else given
+            files.change((now if now and self._has_same_sides(run, now) else run).pin())
+            return
+        is_even = not rule.by_file or (rule.is_count and self._whole is given)
+        if not (is_even and self._has_same_sides(run, given)):
+            raise ChangedDataError(
+                f"an earlier release has split {run.address} in another way when this run began, "
+                "and the program has already read from the split, so validation may have samples "
+                "of training. Load the state first, or pass by_file=False to split(), and name the "
+                "run's files by a list of keys"
+            )
+
+    def _has_same_sides(self, one: Source[S], other: Source[S]) -> bool:
+        """If they are split as a whole."""
+        fewer, more = sorted((one, other), key=len)
+        if len(fewer) == len(more):
+            return bool(fewer.fingerprint == more.fingerprint)
+        try:
+            return not self._rule.is_count and more.added_since(fewer)[0] >= len(fewer)
+        except ChangedDataError:
+            return False
+
+    @property
+    def _rule(self) -> Rule:
+        return Rule(self._validation, self._seed, self._current()._by_file)
+
+    @property
+    def _unsplit(self) -> Source[S]:
+        return self._current()._given or self._source
 
     @property
     def _whole(self) -> Source[S]:
         return self._current()._source
 
     @property
-    def _side(self) -> _Side:
+    def _side(self) -> Part:
         return self._current()._part
 
     def _current(self) -> Subset[S]:
-        """Follows the part that has loaded a state of release 0.4."""
-        if not self._has_followed and changed_splits(self):
-            source = self._source
-            if not (source._is_earlier or isinstance(source, Subset)):
-                source = self._source = _with_earlier_files(source, self._splits[0].pin())
-            self._part = _Side(len(source), self._validation, self._seed, self._is_held)
-            self.follows_readers, self._has_followed = source.follows_readers, True
+        """Follows the part that has loaded the state of an earlier release."""
+        if not self._is_settled and changed_splits(self):
+            source = self._given or self._source
+            if (pin := self._splits[0].pin()) and not isinstance(source, Subset):
+                source = _with_files(source, pin)
+            self._given = self._source = source
+            self._part = even_sides(len(source), self._validation, self._seed)[self._is_held]
+            self.follows_readers = source.follows_readers
+            self._by_file, self._refusal, self._is_settled = False, None, True
         return self
 
 
-def _with_earlier_files(source: Source[S], pin: Any) -> Source[S]:
-    earlier = source._as_earlier()
-    # A pin ends with options such as the length of windows, which this source need not share.
-    if earlier and not (pin[1] and earlier.pin()[:2] == pin[:2]):
-        earlier = earlier.pinned(pin)
-    if not earlier:
+def _with_files(source: Source[S], pin: Any) -> Source[S]:
+    def has_files(it: Source[S] | None) -> bool:
+        # A pin ends with options such as the length of windows, which this source need not share.
+        return bool(it and (it.pin() == pin or (pin[1] and it.pin()[:2] == pin[:2])))
+
+    if has_files(source):
+        return source
+    found = source.pinned(pin)
+    if found is None and not has_files(found := source._as_earlier()):
         raise ChangedDataError(f"{source.address}: a file of the run was changed or removed")
-    return earlier
+    assert found is not None
+    return found

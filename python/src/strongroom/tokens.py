@@ -7,8 +7,11 @@ so one index serves windows of any length.
 
 from __future__ import annotations
 
+import copy
+from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Any, NamedTuple
 from zlib import crc32
 
@@ -16,10 +19,11 @@ from strongroom.client import Client
 from strongroom.errors import ErasedError
 from strongroom.index.kind import Entry
 from strongroom.index.opening import open_index
+from strongroom.index.pins import added_units
 from strongroom.index.source import IndexedSource
 from strongroom.index.table import SPAN, row_offset
 from strongroom.order import Permutation
-from strongroom.part import Part
+from strongroom.part import Part, Ranges
 from strongroom.reads import Reads, together
 from strongroom.source import Order, Source, Undecodable
 from strongroom.token_files import BLOCK_TOKENS, TokenKind, check_stored, token_type
@@ -53,6 +57,9 @@ class Tokens(IndexedSource[Any]):
     `.bin`. The readers of LitData and datatrove drop the end of each chunk or file, so their
     windows begin at other positions.
     """
+
+    _files: tuple[array[int], array[int]] | None = None
+    """In a split, whose windows stay within a file."""
 
     def __init__(
         self,
@@ -95,6 +102,7 @@ class Tokens(IndexedSource[Any]):
         self._check(address, None if dtype is None else token_type(dtype))
 
     def _prepare(self) -> None:
+        vars(self).pop("_windows_of_files", None)
         facts = self._index.head.facts
         self.dtype: str = facts["dtype"]
         """Of the arrays, such as `u2`. They have the byte order of this machine."""
@@ -106,19 +114,53 @@ class Tokens(IndexedSource[Any]):
             )
 
     def __len__(self) -> int:
-        return self._samples_in(len(self._index))
+        return self._files[0][-1] if self._files else self._samples_in(len(self._index))
 
     def _samples_in(self, units: int) -> int:
         return max((units - self.length) // self.stride + 1, 0)
 
-    def split(self, validation: float | int, seed: int = 0) -> tuple[Source[Any], Source[Any]]:
+    def split(
+        self, validation: float | int, seed: int = 0, *, by_file: bool = True
+    ) -> tuple[Source[Any], Source[Any]]:
         # Programs take one more token than the stride, as the target of the last one.
         if self.length > self.stride + 1:
             raise ValueError(
                 f"windows of {self.length} tokens overlap at stride={self.stride}, so validation "
                 "would have the tokens of training. Name other files for validation"
             )
-        return super().split(validation, seed)
+        return super().split(validation, seed, by_file=by_file)
+
+    def within_files(self) -> Tokens:
+        other = copy.copy(self)
+        other._files = self._windows_of_files
+        return other
+
+    @cached_property
+    def _windows_of_files(self) -> tuple[array[int], array[int]]:
+        """Before each file, and then in all: the windows that lie within a file, and the tokens."""
+        windows, tokens = array("Q", [0]), array("Q", [0])
+        for entry in self._index.entries():
+            windows.append(windows[-1] + self._samples_in(entry.units))
+            tokens.append(tokens[-1] + entry.units)
+        return windows, tokens
+
+    def added_since(self, earlier: Source[Any]) -> Part:
+        if self._files is None:
+            return super().added_since(earlier)
+        assert isinstance(earlier, Tokens)
+        windows, tokens = self._files
+        return Ranges(
+            range(windows[bisect_left(tokens, it.start)], windows[bisect_left(tokens, it.stop)])
+            for it in added_units(self._index, earlier._index)
+        )
+
+    def _first_token(self, window: int) -> int:
+        window = range(len(self))[window]
+        if self._files is None:
+            return window * self.stride
+        windows, tokens = self._files
+        file = bisect_right(windows, window) - 1
+        return tokens[file] + (window - windows[file]) * self.stride
 
     @property
     def fingerprint(self) -> str:
@@ -153,7 +195,7 @@ class Tokens(IndexedSource[Any]):
         return window
 
     def name_of(self, index: Any) -> str:
-        return self._index.name_of(index * self.stride, "at token")
+        return self._index.name_of(self._first_token(index), "at token")
 
     def reads(self, indices: Sequence[int]) -> Reads[list[Any]]:
         import numpy
@@ -179,8 +221,7 @@ class Tokens(IndexedSource[Any]):
         ]
 
     def _pieces(self, indices: Sequence[int]) -> Reads[list[_Piece]]:
-        firsts = range(0, len(self) * self.stride, self.stride)
-        rest = [(window, 0, firsts[index]) for window, index in enumerate(indices)]
+        rest = [(window, 0, self._first_token(index)) for window, index in enumerate(indices)]
         pieces = []
         while rest:
             places = yield from self._index.locate([token for _, _, token in rest])

@@ -193,7 +193,7 @@ def test_changes_are_refused_unless_they_are_allowed_and_repeat_nothing(corpus, 
 
 @pytest.mark.parametrize(
     "narrower",
-    [lambda: Lines("corpus", "web/[01].jsonl"), lambda: Lines("corpus", "web").split(3)[0]],
+    [lambda: Lines("corpus", "web/[01].jsonl"), lambda: Lines("corpus", "web").split(0.1)[0]],
 )
 def test_a_source_with_the_files_of_one_that_left_joins_only_if_it_may_repeat(corpus, narrower):
     for number in range(3):
@@ -273,26 +273,6 @@ def test_a_source_with_a_wider_pattern_goes_on(corpus):
     second.load_state_dict(first.state_dict())
     second.take_new_files()
     assert sorted(seen + take(second, 99)) == sorted(corpus.lines["web"])
-
-
-def test_added_files_give_validation_no_sample_of_training(corpus):
-    def parts(validation):
-        training, held = Lines("corpus", "web").split(validation)
-        return StreamingDataset(training, 4), held[:]
-
-    corpus.append("web", 50, "b")
-    first, _ = parts(0.2)
-    seen, by_number = take(first, 3), parts(10)[0].state_dict()
-    corpus.append("web", 30, "c")
-    second, held = parts(0.2)
-    second.load_state_dict(first.state_dict())
-    second.take_new_files()
-    assert sorted(seen + take(second, 99) + held) == sorted(corpus.lines["web"])
-    with pytest.raises(ChangedDataError, match="validation would get samples of training"):
-        parts(10)[0].load_state_dict(by_number)
-    corpus.append("web", 5, "a")
-    with pytest.raises(ChangedDataError, match="validation would get samples of training"):
-        parts(0.2)[0].load_state_dict(first.state_dict())
 
 
 def test_only_new_files_are_scanned_and_a_replaced_one_is_an_error(corpus, store):

@@ -74,7 +74,8 @@ def test_both_parts_keep_their_samples(case, loads_validation):
     assert held.state_dict() != held_state
     if loads_validation:
         held.load_state_dict(held_state)
-    else:
+    elif case not in ("as many", "more", "twice"):
+        # Only a state lets a bucket be split by a number.
         training.samples.read([0])
     training.load_state_dict(state)
     assert (training.state_dict(), held.state_dict()) == (state, held_state)
@@ -101,7 +102,7 @@ def test_validation_follows_a_state_that_a_worker_loads(start):
 
 
 def test_a_split_of_a_split_is_shuffled():
-    for part in SPLITS["twice"]():
+    for part in SPLITS["folders"]()[0].split(0.3):
         assert sorted(read(StreamingDataset(part, 1))) == sorted(part[:])
 
 
@@ -127,8 +128,11 @@ def test_added_files_join_only_behind_the_others(store):
     )
     strongroom.split_files._by_split.clear()
     put(store, "0")
+    training, held = datasets("folders")
+    training.load_state_dict(state)
+    assert (read(training), read(held)) == (rest, validation)
     with pytest.raises(ChangedDataError, match="files were added"):
-        datasets("folders")[0].load_state_dict(state)
+        training.take_new_files()
 
 
 def test_validation_that_a_worker_has_read_cannot_follow():
@@ -140,7 +144,8 @@ def test_validation_that_a_worker_has_read_cannot_follow():
 
 def test_validation_may_be_read_first_if_no_sample_changes_sides(store):
     state, _, rest, validation = golden("last")
-    training, held = datasets("last")
+    parts = Lines("corpus", "d/[ab]**.jsonl").split(0.25, by_file=False)
+    training, held = (StreamingDataset(part, 1) for part in parts)
     assert set(read(held)) <= set(validation)
     training.load_state_dict(state)
     assert read(training) == rest

@@ -71,7 +71,7 @@ def twins(life: Life) -> Iterator[tuple[Bucket, str, str, str]]:
 
 @step("returns", 4, twins)
 def upload_twin(life: Life, bucket: Bucket, key: str, to: str, how: str) -> None:
-    """Another client uploads the same file. No receipt calls the first one erased while it stays."""
+    """Another client uploads the same file. No receipt says "erased" while it stays."""
     (further_key, checksum), first = CLIENTS[how], bucket.view()[key]
     entry = replace(Entry(first.number, first.body, life.new_write()), key=further_key)
     response = send(life, bucket, to, entry, checksum)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, TypeVar
 
 from strongroom.index.lookup import Index
 from strongroom.index.opening import index_by_earlier_rules, reopen_index
+from strongroom.index.patterns import start_of
 from strongroom.index.pins import added_units, earlier_index, marks_of
 from strongroom.part import Part, Ranges
 from strongroom.source import Source, short_digest
@@ -69,6 +70,18 @@ class IndexedSource(Source[S]):
 
     def reopened(self) -> IndexedSource[S] | None:
         return self._with_index(reopen_index(self._index))
+
+    def files(self) -> Iterator[tuple[str, int]]:
+        """In a list, each key or pattern names a folder of its own, so that no other one counts."""
+        index = self._index
+        starts = (start_of(it.removeprefix(index.folder.origin.address(""))) for it in index.named)
+        folders = {start[: start.rfind("/") + 1] for start in starts} or {index.folder.prefix}
+        for entry in index.entries():
+            key = index.key(entry)
+            end = key.rfind("/") + 1
+            while end > len(index.folder.prefix) and key[:end] not in folders:
+                end = key.rfind("/", 0, end - 1) + 1
+            yield key[end:], self._samples_in(entry.units)
 
     def file_marks(self, count: int | None) -> Iterable[str]:
         return marks_of(self._index, count)
