@@ -90,6 +90,11 @@ def set_epoch(dataset: StreamingDataset[Any], epoch: int) -> None:
     cursor.repeats_end = False
     if has_same_epochs and fit.epoch_loop.restarting:
         _recount(fit.epoch_loop, dataset)
+    if getattr(fit, "restarted_on_epoch_end", False):
+        # With `max_steps`, Lightning enters the finished epoch once more. It would count that
+        # epoch twice, and reach `max_epochs` an epoch early.
+        for epochs in (fit.epoch_progress.current, fit.epoch_progress.total):
+            epochs.processed = epochs.completed
     dataset._publish()
 
 
