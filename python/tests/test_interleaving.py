@@ -55,9 +55,7 @@ def test_a_schedule_changes_the_shares_and_repeats_nothing(numbers):
 
 def test_a_source_that_is_named_twice_is_one_in_order_2(numbers):
     pairs = [(numbers("web", range(60)), 1), (numbers("web", range(60)), 2)]
-    mixture = Mixture(pairs, numbered=True)
-    assert "order=2" in mixture.poor_order(Ordering())
-    mixture = mixture.in_order(Ordering(2))
+    mixture = Mixture(pairs, numbered=True).in_order(Ordering(2))
     found = mixture.read(list(map(mixture.order(1, 0), range(len(mixture)))))
     assert sorted(sample for _, sample in found) == list(range(60))
     assert Counter(source for source, _ in found) == {0: 20, 1: 40}

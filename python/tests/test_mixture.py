@@ -3,6 +3,7 @@
 
 import random
 from collections import Counter
+from contextlib import nullcontext
 from fractions import Fraction
 
 import pytest
@@ -102,18 +103,55 @@ def test_a_subclass_keeps_its_own_read(store):
     assert epoch_of(Keys("corpus"), 0) == epoch_of(Mixture([(Keys("corpus"), 1)]), 0) == ["a"]
 
 
-@pytest.mark.parametrize("order", [1, 2])
-def test_a_source_that_would_repeat_early_is_named(store, order):
+def test_a_source_that_would_repeat_early_is_refused(store):
     store.put("corpus", "a/0.jsonl", b"1\n2")
     store.put("corpus", "b/0.jsonl", b"3\n4")
     a, b, again = (Lines("corpus", name) for name in ("a/", "b/", "a/*.jsonl"))
 
-    def warns(*sources):
-        mixture = Mixture([(each, 1) for each in sources]).in_order(Ordering(order))
-        return "named twice" in (mixture.poor_order(Ordering(order)) or "")
+    def check(*sources):
+        Mixture([(each, 1) for each in sources]).in_order(Ordering(2)).check_sources()
 
-    assert warns(a, a) == (order == 1)
-    assert warns(a, again)
-    assert warns(a, Mixture([(b, 1), (Mixture([(a, 1)]), 1)]))
-    assert not warns(a, Mixture([(b, 1), (a, 0)]))
-    assert not warns(*a.split(1))
+    check(a, a)
+    check(a, Mixture([(b, 1), (a, 0)]))
+    check(*a.split(0.5))
+    for other in (again, Mixture([(b, 1), (Mixture([(a, 1)]), 1)])):
+        with pytest.raises(ValueError, match="named twice"):
+            check(a, other)
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_one_epoch_is_refused_exactly_if_it_misses_a_sample(seed):
+    """Method: random mixtures, also nested and on schedules, against what their epoch returns."""
+    dice, wanted = random.Random(seed), set()
+
+    def mixture(depth):
+        pairs = []
+        for _ in range(dice.randint(1, 3)):
+            if depth and dice.random() < 0.3:
+                source = mixture(depth - 1)
+            else:
+                source = Named(len(wanted), dice.randint(1, 9))
+                wanted.update(source.read(range(len(source))))
+            late = [{5: 2}] if pairs else []
+            pairs.append((source, dice.choice([1, 2, len(source), *late])))
+        return Mixture(pairs, length=dice.choice([None, None, dice.randint(1, 60)]))
+
+    given = mixture(2)
+    shuffled = given.in_order(Ordering(2))
+    plain = given.read(list(map(given.order(None, 0), range(len(given)))))
+    for found, read in [
+        (epoch_of(shuffled, 0, seed), lambda: shuffled.check_one_epoch(seed, "", "")),
+        (plain, lambda: given[0]),
+    ]:
+        is_whole = set(found) == wanted
+        with nullcontext() if is_whole else pytest.raises(ValueError, match="has only"):
+            read()
+
+
+def test_lengths_as_weights_give_every_sample_once():
+    sources = [Named(name, length) for name, length in enumerate([90, 7, 31, 1])]
+    mixture = Mixture([(each, len(each)) for each in sources])
+    wanted = [sample for each in sources for sample in each.read(range(len(each)))]
+    assert sorted(mixture[:]) == wanted
+    for epoch in range(3):
+        assert sorted(epoch_of(mixture.in_order(Ordering(2)), epoch)) == wanted

@@ -152,8 +152,7 @@ def test_poor_orders_are_warned_of(store, s3, monkeypatch):
     store.put("corpus", "one/0.parquet", to_parquet({"n": range(1000)}))
     store.put("corpus", "many/0.parquet", to_parquet({"n": range(1000)}, 10))
     one, many = Rows("corpus", "one/", client=s3), Rows("corpus", "many/", client=s3)
-    assert "about 4 of its 100 row groups" in many.poor_order(Ordering(1, 256))
-    assert one.poor_order(Ordering(1, 256)) is many.poor_order(Ordering(2, 256)) is None
+    assert many.poor_order(Ordering(1, 256)) is many.poor_order(Ordering(2, 256)) is None
     monkeypatch.setattr(orders, "OPEN_BYTES", 100_000)
     assert "row groups are mixed at a time" in many.poor_order(Ordering(2, 256))
     assert one.poor_order(Ordering(2, 256)) is None

@@ -222,6 +222,8 @@ def _changed(
         slot += match is None
         mixture.slots.append(slot if match is None else saved[match]["slot"])
         drawn.append(0 if match is None else saved[match]["drawn"])
+    if None in matches and not mixture.allow_repeats:
+        mixture.check_sources()
     if place.position >= len(mixture):
         place = Place(place.epoch + 1, 0)
     mixture.former = former

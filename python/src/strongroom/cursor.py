@@ -28,6 +28,8 @@ class Cursor:
     """A state was loaded, and no loop has begun since."""
     repeats_end: bool = False
     """The next loop belongs to the epoch that has just ended."""
+    is_rewound: bool = False
+    """The program has gone back to the beginning of an epoch that it has just read."""
 
     def next_place(self, share: Share) -> Place:
         """Where the next batch begins."""
@@ -35,7 +37,8 @@ class Cursor:
         return Place(epoch + 1, 0) if position and share.is_over(position) else self.place
 
     def go_to(self, place: Place) -> None:
-        self.place, self.is_restored, self.repeats_end = place, False, False
+        self.place = place
+        self.is_restored = self.repeats_end = self.is_rewound = False
 
     def restore(self, place: Place) -> None:
         self.go_to(place)

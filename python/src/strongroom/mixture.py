@@ -48,6 +48,7 @@ class Mixture(Source[Any]):
 
     An epoch has `length` samples: by default, as many as the sources together. A source repeats
     no sample before it has given all others, and goes on in the next epoch where it stopped.
+    So a reader of only one epoch, such as an index, is refused unless that epoch has every sample.
     With `numbered`, a sample is a pair: the number of its source, and the source's sample.
 
     Changes apply from the loaded position on. If the epoch is now shorter than that, the next epoch
@@ -56,6 +57,7 @@ class Mixture(Source[Any]):
     """
 
     _changed_splits = 0
+    _may_be_indexed = False
 
     def __init__(
         self,
@@ -119,7 +121,7 @@ class Mixture(Source[Any]):
         return {name: it for source in self.sources for name, it in versions_of(source).items()}
 
     def split(self, validation: float | int, seed: int = 0, *, by_file: bool = True) -> NoReturn:
-        raise TypeError("a mixture repeats samples: split each source, and make two mixtures")
+        raise TypeError("a mixture repeats samples: split each source, and mix the parts")
 
     def in_order(self, ordering: Ordering) -> Mixture:
         if ordering.version == self._version:
@@ -138,22 +140,45 @@ class Mixture(Source[Any]):
         other._arrange(sources, self._version, self.members)
         return other
 
-    def poor_order(self, ordering: Ordering) -> str | None:
-        if ordering.version == 1 and len(_members(self.sources)) < len(self.sources):
-            return "a source that is named twice repeats samples early: pass order=2"
+    def check_sources(self) -> None:
+        """Refuses files that two members would read, each without regard to the other."""
         seen: set[object] = set()
         for source in self._leaves():
             # The same files may have two addresses, such as a folder and a pattern.
             files = next(iter(contents_of(source)), "") or address_of(source)
             if (same := (files, source.fingerprint) if files else id(source)) in seen:
-                return (
-                    f"{address_of(source) or 'a source'} is named twice, and repeats samples "
-                    "early: name it once, with the sum of its shares"
+                raise ValueError(
+                    f"{address_of(source) or 'a source'} is named twice in the mixture, and would "
+                    "repeat samples early: name it once, with the sum of its shares"
                 )
             seen.add(same)
-        period = math.gcd(sum(self.weights), ordering.batch_size * ordering.readers)
-        if ordering.version == 1 and ordering.readers > 1 and period > ordering.batch_size:
-            return "with these weights, some ranks get more of a source than others: pass order=2"
+
+    def check_one_epoch(self, seed: int | None, cause: str, remedy: str) -> None:
+        """Refuses a reader that never gets to a later epoch, if it would miss samples."""
+        # A run that has resumed with the split of an earlier release keeps its evaluation, too.
+        if not changed_splits(self) and (missed := self._missed(seed, len(self))):
+            raise ValueError(
+                f"{cause}, and an epoch of this mixture has only {missed}. {remedy}. For every "
+                "sample exactly once, as in an evaluation, give each source its len() as its "
+                "weight, and no length=. To keep the weights, pass a length= that reaches all"
+            )
+
+    def check_indexing(self) -> None:
+        if not self._current()._may_be_indexed:
+            cause = "a MapDataset or an index reaches only the first epoch"
+            self.check_one_epoch(None, cause, "Train with a StreamingDataset")
+            self._may_be_indexed = True
+
+    def check_dropping(self, step: int) -> None:
+        """Refuses `drop_last` if short epochs would lose samples again and again in one pass."""
+        if len(self) % step and len(self) < self._natural_length():
+            raise ValueError(
+                f"drop_last would skip {len(self) % step} of every {len(self)} samples of the "
+                f"mixture: make its length= a multiple of {step}, which a step takes, or remove "
+                "drop_last"
+            )
+
+    def poor_order(self, ordering: Ordering) -> str | None:
         if ordering.readers > 1 and any(
             isinstance(source, Source) and source.follows_readers for source in self.sources
         ):
@@ -167,9 +192,8 @@ class Mixture(Source[Any]):
     def order(self, seed: int | None, epoch: int) -> Order:
         @lru_cache(2 * len(self.members))
         def order_of_pass(member: int, number: int) -> Order:
-            # With one seed, sources of the same length would have the same order.
-            own_seed = None if seed is None else int(_digest([seed, self.slots[member]]), 16)
-            return order_of(self.sources[self.members[member][0]], own_seed, number)
+            source = self.sources[self.members[member][0]]
+            return order_of(source, self._seed_of(member, seed), number)
 
         @cache
         def turns(member: int, stage: int) -> Tree:
@@ -199,6 +223,8 @@ class Mixture(Source[Any]):
 
     def reads(self, indices: Sequence[int | Draw]) -> Reads[list[Any]]:
         """A number stands for that position of the first epoch, without shuffling."""
+        if not all(isinstance(each, Draw) for each in indices):
+            self.check_indexing()
         plain, positions = cache(lambda: self.order(None, 0)), range(len(self))
         draws = [each if isinstance(each, Draw) else plain()(positions[each]) for each in indices]
         samples = yield from reads_of_draws(self.sources, draws)
@@ -209,10 +235,35 @@ class Mixture(Source[Any]):
             for draw, sample in zip(draws, samples, strict=True)
         ]
 
+    def _seed_of(self, member: int, seed: int | None) -> int | None:
+        """With one seed, sources of the same length would have the same order."""
+        return None if seed is None else int(_digest([seed, self.slots[member]]), 16)
+
+    def _missed(self, seed: int | None, draws: int) -> str | None:
+        """Names a source that the first draws of a run do not exhaust."""
+        recipe = Recipe(len(self), self.recipe.stages, [0] * len(self.members))
+        for member, count in enumerate(recipe.counts(self.seed_of_turns(seed), draws)):
+            number = self.members[member][0]
+            source = self.sources[number]
+            if not self._has_weight(self.members[member]):
+                continue
+            if isinstance(source, Mixture):
+                if missed := source._missed(self._seed_of(member, seed), count):
+                    return f"{missed} in source {number}"
+            elif count < len(source):
+                return f"{count} of the {len(source)} samples of source {number}"
+        return None
+
+    def _has_weight(self, member: list[int]) -> bool:
+        return any(stage.weights[each] for stage in self._stages for each in member)
+
+    def _natural_length(self) -> int:
+        return sum(self._lengths[member[0]] for member in self.members if self._has_weight(member))
+
     def _leaves(self) -> Iterator[Samples[Any]]:
         """The sources that count their samples separately, also those of nested mixtures."""
         for member in _members(self.sources):
-            if any(stage.weights[each] for stage in self._stages for each in member):
+            if self._has_weight(member):
                 source = self.sources[member[0]]
                 yield from source._leaves() if isinstance(source, Mixture) else [source]
 
@@ -226,7 +277,7 @@ class Mixture(Source[Any]):
     ) -> None:
         for cached in ("_fingerprint", "_contents"):
             vars(self).pop(cached, None)
-        self.sources, self._version = sources, version
+        self.sources, self._version, self._may_be_indexed = sources, version, False
         self._splits = [files for source in sources for files in splits_of(source)]
         self._changed_splits = changed_splits(self)
         self._lengths = [len(source) for source in sources]
@@ -237,14 +288,10 @@ class Mixture(Source[Any]):
         """For each member, a number that decides its order. It keeps it through all changes."""
         self.former: list[dict[str, Any]] = []
         """What `course` has noted about the members that have left."""
-        used = {at for at in range(len(sources)) if any(it.weights[at] for it in self._stages)}
-        for number in sorted(used):
-            if not self._lengths[number]:
+        for number, samples in enumerate(self._lengths):
+            if not samples and self._has_weight([number]):
                 raise ValueError(f"source {number} of the mixture has a weight, but no samples")
-        length = self._given_length
-        if length is None:
-            counted = (each for each in self.members if not used.isdisjoint(each))
-            length = sum(self._lengths[member[0]] for member in counted)
+        length = self._natural_length() if self._given_length is None else self._given_length
         if not isinstance(length, int) or length < 1:
             raise ValueError(f"length={length!r}: it is a whole number of samples, at least 1")
         stages = [

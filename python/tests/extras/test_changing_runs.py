@@ -2,6 +2,7 @@
 """Runs whose weights, sources and files change."""
 
 import json
+import pickle
 import random
 from collections import Counter
 from itertools import islice
@@ -247,6 +248,22 @@ def test_ranks_get_the_same_shares_in_the_default_order(corpus, options, is_even
     samples = take(StreamingDataset(mixture, 800, seed=5, **options), 1)
     small = Counter(at % 4 for at, sample in enumerate(samples) if sample.startswith("code"))
     assert (min(small[rank] for rank in range(4)) > 30) == is_even
+
+
+def test_a_state_and_a_pickle_keep_the_first_order(corpus):
+    def dataset(**options):
+        pairs = [(Lines("corpus", "web"), 3), (Lines("corpus", "code"), 1)]
+        return StreamingDataset(Mixture(pairs), 4, **options)
+
+    corpus.append("web", 30)
+    corpus.append("code", 10)
+    first, resumed = dataset(order=1), dataset()
+    begun = take(first, 2)
+    resumed.load_state_dict(first.state_dict())
+    copied = pickle.loads(pickle.dumps(first))
+    rest = take(first, 99)
+    assert take(resumed, 99) == take(copied, 99) == rest
+    assert take(dataset(), 99) == take(dataset(order=2), 99) != begun + rest
 
 
 def test_a_pattern_stays_a_pattern_through_an_earlier_catalog(corpus):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -109,6 +110,16 @@ def test_checkpoints_after_validation_and_with_max_steps_resume(
     assert list(module.epochs.values())[: len(epochs)] == epochs
 
 
+def test_max_steps_takes_no_epoch_from_max_epochs(tmp_path: Path) -> None:
+    """Method: three runs. Each resumes from the end of the first epoch of the last one."""
+    saved = None
+    for run in range(3):
+        module, saving = Module(), every(tmp_path / str(run), save_on_train_epoch_end=True)
+        trainer(saving, max_steps=99).fit(module, DataLoader(numbers()), ckpt_path=saved)
+        assert module.epochs == {epoch: order(epoch) for epoch in range(run, 3)}
+        saved = tmp_path / str(run) / f"step={6 * (run + 1)}.ckpt"
+
+
 def test_limited_epochs_go_on_where_the_last_one_stopped(tmp_path: Path) -> None:
     first, second = Module(), Module()
     trainer(every(tmp_path), limit_train_batches=2).fit(first, DataLoader(numbers()))
@@ -162,10 +173,12 @@ def test_a_stateful_loader_resumes_after_the_last_batch(tmp_path: Path, workers:
     assert module.epochs == {1: order(1)}
 
 
-def test_fabric_resumes_in_the_loaded_epoch() -> None:
-    loader = DataLoader(numbers())
+def test_fabric_resumes_in_the_loaded_epoch(tmp_path: Path) -> None:
+    loader, fabric = DataLoader(numbers()), lightning.Fabric(accelerator="cpu")
     loader.load_state_dict(loader.state_dict() | {"epoch": 2, "position": 8})
-    wrapped = lightning.Fabric(accelerator="cpu").setup_dataloaders(loader)
+    fabric.save(tmp_path / "saved", {"data": fabric.setup_dataloaders(loader)})
+    wrapped = fabric.setup_dataloaders(DataLoader(numbers()))
+    fabric.load(tmp_path / "saved", {"data": wrapped})
     assert flat(wrapped) + flat(wrapped) == order(2, 3)[8:]
 
 
@@ -178,8 +191,11 @@ def test_a_loader_without_a_state_resumes_only_between_epochs(tmp_path: Path, wo
     with pytest.raises(ValueError, match="resumes within an epoch"):
         trainer().fit(Module(), plain(), ckpt_path=tmp_path / "step=2.ckpt")
     module = Module()
-    trainer().fit(module, plain(), ckpt_path=tmp_path / "step=6.ckpt")
-    assert [sorted(epoch) for epoch in module.epochs.values()] == [list(range(LENGTH))] * 2
+    # Nothing tells the workers of such a loader that a further epoch has begun.
+    with pytest.raises(RuntimeError, match="epoch 0 again") if workers else nullcontext():
+        trainer().fit(module, plain(), ckpt_path=tmp_path / "step=6.ckpt")
+    epochs = [sorted(epoch) for epoch in module.epochs.values()]
+    assert epochs == [list(range(LENGTH))] * (1 if workers else 2)
 
 
 def test_a_restarting_loader_overfits_the_same_batches() -> None:

@@ -13,7 +13,7 @@ from strongroom import ChangedDataError, Lines, Mixture
 from strongroom.torch import DataLoader, StreamingDataset
 
 RANK = """
-import json, sys, warnings
+import json, sys
 import torch.distributed as dist
 from counting import flat, numbers
 from torch.distributed.device_mesh import init_device_mesh
@@ -28,13 +28,15 @@ try:
     differs = not flat(DataLoader(numbers(group=mesh["dp"], seed=mesh["tp"].get_local_rank())))
 except ValueError as error:
     differs = "seed" in str(error)
-resumed = numbers()
+resumed = numbers(group=mesh["dp"])
 if dist.get_rank() == 0:
     resumed.load_state_dict(resumed.state_dict() | {"position": 8})
-with warnings.catch_warnings(record=True) as warned:
-    next(iter(DataLoader(resumed)))
+try:
+    is_refused = not flat(DataLoader(resumed))
+except ValueError as error:
+    is_refused = "same state" in str(error)
 dist.barrier()
-print(json.dumps([found, differs, any("same state" in str(each.message) for each in warned)]))
+print(json.dumps([found, differs, is_refused]))
 dist.destroy_process_group()
 """
 
@@ -53,7 +55,7 @@ def test_the_ranks_of_a_replica_get_the_same_samples(tmp_path, monkeypatch):
     for rank, (found, _, _) in enumerate(results):
         assert found == 3 * [flat(numbers(rank=rank // 2, world_size=2))]
     assert sum(differs for _, differs, _ in results) == 2
-    assert sum(is_warned for _, _, is_warned in results) in (1, 3), "only rank 0 has a state"
+    assert sum(is_refused for _, _, is_refused in results) in (1, 3), "only rank 0 has a state"
 
 
 def test_ranks_must_be_whole_replicas(monkeypatch):

@@ -76,7 +76,7 @@ def test_both_parts_keep_their_samples(case, loads_validation):
         held.load_state_dict(held_state)
     elif case not in ("as many", "more", "twice"):
         # Only a state lets a bucket be split by a number.
-        training.samples.read([0])
+        training.samples.read([training.samples.order(None, 0)(0)])
     training.load_state_dict(state)
     assert (training.state_dict(), held.state_dict()) == (state, held_state)
     assert read(training) == rest

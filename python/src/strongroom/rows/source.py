@@ -100,17 +100,10 @@ class Rows(IndexedSource[dict[str, Any]]):
         return self._shuffled(len(part), group, seed, epoch)
 
     def poor_order(self, ordering: Ordering) -> str | None:
-        address = self._index.folder.address("")
         if ordering.version == 1:
-            if self._groups <= self.streams or (self.streams >= GOOD_PLACES and self.run == 1):
-                return None
-            places = min(self.streams, -(-ordering.batch_size // self.run))
-            return (
-                f"a batch of {address} has rows from about {places} of its {self._groups} row "
-                "groups, which is a poor shuffle if the rows are sorted. Pass order=2 to "
-                "StreamingDataset when you begin a new run"
-            )
-        shape = self._files.shape()
+            # Only runs of earlier releases have this order, and they cannot change it.
+            return None
+        address, shape = self._index.folder.address(""), self._files.shape()
         places = shape.places(self.streams, self.run)
         streams = self._streams_of_reader(ordering)
         needed = min(streams * places, self._groups) * shape.group_bytes

@@ -29,7 +29,7 @@ class Slot(IntEnum):
     CURSOR = 2
     """The cursor, for workers of other loaders."""
     BEGUN = 3
-    """One for each worker of another loader: it has read batches that nobody counts."""
+    """One for each worker of another loader: the `Begun` of a loop that nobody counts."""
     LOADED = BEGUN + MOST_WORKERS
     """One for each worker of `StatefulDataLoader`: the place in the state that it has loaded."""
     ERASED = LOADED + MOST_WORKERS

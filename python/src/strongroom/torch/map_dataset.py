@@ -7,6 +7,7 @@ from typing import Any, Generic, TypeVar
 
 import torch.utils.data
 
+from strongroom.mixture import Mixture
 from strongroom.samples import Samples
 from strongroom.torch.callers import call_of
 from strongroom.torch.decoding import transformed
@@ -22,6 +23,8 @@ class MapDataset(torch.utils.data.Dataset[T], Generic[T]):
     """
 
     def __init__(self, samples: Samples[Any], transform: Callable[[Any], T] | None = None) -> None:
+        if isinstance(samples, Mixture):
+            samples.check_indexing()
         self.samples = samples
         self.transform = transform or as_it_is
 

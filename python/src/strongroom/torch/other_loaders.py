@@ -6,7 +6,7 @@ batch. So an iterator decides nothing until it is asked for that batch.
 
 from __future__ import annotations
 
-import warnings
+import traceback
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
 
@@ -16,6 +16,7 @@ from strongroom.cursor import Cursor, Place
 from strongroom.torch.callers import call_of
 from strongroom.torch.mailbox import Slot
 from strongroom.torch.reading import kept_random_numbers
+from strongroom.torch.repeats import Begun, Repeat
 
 if TYPE_CHECKING:
     from strongroom.torch.streaming import StreamingDataset
@@ -35,7 +36,23 @@ def check_batching() -> None:
     if call.f_locals.get("drop_last"):
         raise TypeError(f"the drop_last of this loader would drop whole batches. {remedy}")
     if call.f_locals.get("collate_fn") is default_collate:
-        warnings.warn(f"this loader takes each batch for one sample. {remedy}", stacklevel=2)
+        raise TypeError(f"this loader would take each batch for one sample. {remedy}")
+
+
+def check_in_order() -> None:
+    """Refuses a `StatefulDataLoader` whose workers may overtake each other.
+
+    It is on the stack while it pickles the data set for a worker, and in a worker that it forks.
+    """
+    for frame, _ in traceback.walk_stack(None):
+        is_start = frame.f_code.co_name == "__init__"
+        if is_start and frame.f_globals.get("__name__", "").startswith("torchdata."):
+            if getattr(frame.f_locals.get("loader"), "in_order", True) is False:
+                raise TypeError(
+                    "with in_order=False, a run that resumes from the state of StatefulDataLoader "
+                    "would skip samples: remove that option"
+                )
+            return
 
 
 class _Progress(NamedTuple):
@@ -146,18 +163,31 @@ class WorkerBatches(_Batches[T]):
     def load_state_dict(self, state: tuple[int, ...]) -> None:
         super().load_state_dict(state)
         self._dataset._mailbox.put(Slot.LOADED, self._place, self._worker)
+        # If the saved loop had ended, the loader drops this iterator and begins another loop.
+        self._dataset._mailbox.put(Slot.BEGUN, Begun(_Progress(*state).epoch), self._worker)
 
     def _begin(self) -> Iterator[tuple[Place, list[T]]]:
-        dataset, workers = self._dataset, self._workers
-        start, turn = self._resumed() if self._place else (self._from_cursor(), self._worker)
+        dataset, worker, workers = self._dataset, self._worker, self._workers
+        start, turn = dataset._cursor.start(dataset.share), worker
+        if self._place:
+            start, turn = self._resumed()
+        begun = dataset._mailbox.get(Slot.BEGUN, worker)
+        is_second = not self._place and isinstance(begun, Begun) and begun.epoch >= start.epoch
+        if not (self._place or worker or dataset.restart):
+            self._check_advance(start, begun if is_second else None)
         plan = dataset._plan(start, workers)
         dataset._loaded_order = None
-        dataset._mailbox.put(Slot.BEGUN, True, self._worker)
-        batches = dataset._read(plan, turn, workers)
-        return (
-            (Place(start.epoch, plan.share.after(start.position, turn + own * workers + 1)), batch)
-            for own, batch in enumerate(batches)
-        )
+        dataset._mailbox.put(Slot.BEGUN, Begun(start.epoch, is_second=is_second), worker)
+
+        def batches() -> Iterator[tuple[Place, list[T]]]:
+            for own, batch in enumerate(dataset._read(plan, turn, workers)):
+                position = plan.share.after(start.position, turn + own * workers + 1)
+                yield Place(start.epoch, position), batch
+            # The rank may have set another epoch since.
+            if dataset._mailbox.get(Slot.BEGUN, worker):
+                dataset._mailbox.put(Slot.BEGUN, Begun(start.epoch, has_ended=True), worker)
+
+        return batches()
 
     def _resumed(self) -> tuple[Place, int]:
         """Where the loop goes on, and this worker's turn."""
@@ -165,19 +195,19 @@ class WorkerBatches(_Batches[T]):
         start, latest = max((mailbox.get(Slot.LOADED, each), each) for each in range(self._workers))
         return self._start_from(start), (self._worker - latest - 1) % self._workers
 
-    def _from_cursor(self) -> Place:
+    def _check_advance(self, start: Place, begun: Begun | None) -> None:
+        """For the first worker. Only it is sure to have begun the last loop before `set_epoch`."""
         dataset = self._dataset
-        start = dataset._cursor.start(dataset.share)
-        is_repeated = dataset._mailbox.get(Slot.BEGUN, self._worker)
-        if is_repeated and start.position:
+        if dataset._cursor.is_rewound:
+            dataset._check_repeat(Repeat.REWIND)
+        # After it has asked for a loader anew, Lightning makes two iterators and drops the first.
+        if begun is None or (dataset._follows_steps and not (begun.has_ended or begun.is_second)):
+            return
+        if start.position or dataset.shuffle:
+            part = "only the rest of epoch" if start.position else "epoch"
             raise RuntimeError(
-                f"this loop would read only the rest of epoch {start.epoch} again: call "
-                "dataset.set_epoch(epoch) before each loop, or use strongroom.torch.DataLoader"
+                f"this loop would read {part} {start.epoch} again: call dataset.set_epoch(epoch) "
+                "before each loop, or use strongroom.torch.DataLoader. For evaluation, pass "
+                "restart=True to StreamingDataset"
             )
-        if is_repeated and self._worker == 0 and dataset.shuffle and not dataset.restart:
-            warnings.warn(
-                f"this loop repeats the order of epoch {start.epoch}: call "
-                "dataset.set_epoch(epoch) before each loop, or use strongroom.torch.DataLoader",
-                stacklevel=1,
-            )
-        return start
+        dataset._check_repeat(Repeat.WORKERS)

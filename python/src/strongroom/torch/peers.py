@@ -50,12 +50,12 @@ class Peers:
         if group and not get_worker_info() and (found := with_lightning.replicas(group.world_size)):
             self.finder.replicas, self.has_replicas = found, True
 
-    def are_to_compare(self) -> bool:
-        return self.agreement.is_due(self.ranks().world_size, self.has_replicas)
+    def can_compare(self) -> bool:
+        return self.agreement.is_possible(self.ranks().world_size, self.has_replicas)
 
     def agreed(self, subject: str, own: T, otherwise: T) -> T:
         """The value of the rank that has asked first, or `otherwise` if there is no way to ask."""
-        if not self.agreement.is_possible(self.ranks().world_size, self.has_replicas):
+        if not self.can_compare():
             return otherwise
         first: T = self.agreement.agreed(subject, own)
         return first

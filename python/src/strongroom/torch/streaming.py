@@ -27,13 +27,19 @@ from strongroom.errors import ChangedDataError
 from strongroom.share import Share
 from strongroom.source import Ordering, Samples, in_order, poor_order_of, versions_of
 from strongroom.torch import with_accelerate, with_lightning
-from strongroom.torch.agreement import digest
+from strongroom.torch.agreement import settings_of
 from strongroom.torch.callers import call_of, calls_from
 from strongroom.torch.decoding import Decoder, OnError
 from strongroom.torch.mailbox import Mailbox, Slot
-from strongroom.torch.other_loaders import CountedBatches, WorkerBatches, check_batching
+from strongroom.torch.other_loaders import (
+    CountedBatches,
+    WorkerBatches,
+    check_batching,
+    check_in_order,
+)
 from strongroom.torch.peers import Peers
 from strongroom.torch.reading import READ_AHEAD, as_it_is, read_batches
+from strongroom.torch.repeats import Repeat, check_new_run, ended_epoch
 from strongroom.torch.run_samples import RunSamples
 from strongroom.torch.state import RunOrder, SavedRun, encode
 
@@ -74,6 +80,10 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     _own_readers: tuple[int, int] | None = None
     """In a worker of another loader: the batch size and the readers that its loop has chosen."""
     _has_warned = new_files_at_resume = False
+    _is_new_run = False
+    """It has loaded no state, and no earlier release has pickled it."""
+    _follows_steps = False
+    """Lightning had trained before it asked for the length."""
     _earlier_steps = 0
     """Of an epoch, before files last joined."""
 
@@ -125,6 +135,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self._is_read_ahead = False
         """A loader of Accelerate takes each batch before the training needs it."""
         self._is_in_lightning = False
+        self._is_new_run = True
         self._loaded_order: RunOrder | None = None
         """In a worker, between loading a state and reading the first batch."""
         self._mailbox = Mailbox()
@@ -183,9 +194,14 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self._peers.look_for_replicas()
         self._is_read_ahead = with_accelerate.wraps(self.share)
         self._compare_ranks()
+        ended = ended_epoch(self._cursor, self._loop, self._mailbox.get(Slot.BEGUN))
         # Accelerate counts epochs from 0 again after a resume.
+        if self._is_read_ahead and call_of("accelerate", "__iter__"):
+            epoch = max(epoch, self.epoch if ended is None else ended + 1)
         if not (self._is_read_ahead and self._cursor.is_restored):
             self._cursor.set_epoch(epoch, self.share)
+        # Each `Trainer.train` is a run of its own, as in a search for hyperparameters.
+        self._cursor.is_rewound = epoch == ended and not any(calls_from("transformers"))
         self._publish()
 
     def state_dict(self) -> dict[str, Any]:
@@ -207,7 +223,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         given = self._run.given(version)
         # `StatefulDataLoader` loads states in its workers. `WorkerBatches` gets the position.
         samples, place = saved.samples(given, self._versions, knows_place=worker is None)
-        is_first = worker is None or worker.id == 0
+        is_first, self._is_new_run = worker is None or worker.id == 0, False
         order = saved.order._replace(samples=self._run.set(version, samples, tells_others=is_first))
         if is_first:
             self._mailbox.put(Slot.ORDER, order)
@@ -254,8 +270,9 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     def __len__(self) -> int:
         """The number of batches of a whole epoch."""
         self._peers.look_for_replicas()
-        if with_lightning.calling_trainer() is not None:
+        if (trainer := with_lightning.calling_trainer()) is not None:
             self._is_in_lightning = True
+            self._follows_steps = trainer.training and trainer.global_step > 0
             with_lightning.check_resume(self)
         return len(self.share)
 
@@ -266,6 +283,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self._own_readers = None
         check_batching()
         if worker := get_worker_info():
+            check_in_order()
             self._cursor = self._mailbox.get(Slot.CURSOR)
             return WorkerBatches(self, worker.id, worker.num_workers)
         return CountedBatches(self)
@@ -278,6 +296,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
                 "the top level of the state, or save loader.state_dict() and pass that to "
                 "loader.load_state_dict after the load"
             )
+        check_in_order()
         # A spawned worker has no process group to ask.
         self._peers.look_for_group()
         return dict(vars(self))
@@ -300,9 +319,15 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
             cursor = replace(cursor)
             self._cursor.go_to(Place(cursor.place.epoch, 0))
         elif with_lightning.evaluates():
+            self._check_repeat(Repeat.EVALUATION)
             cursor = Cursor()
-        plan = self._plan(cursor.start(share), workers)
-        self._peers.agreement.check_start(*plan.start)
+        elif cursor.is_rewound:
+            self._check_repeat(Repeat.REWIND)
+        plan, start = self._plan(cursor.start(share), workers), None
+        # An evaluation has no position, and may run on some ranks only.
+        if cursor is self._cursor and self._peers.can_compare():
+            start = plan.start._asdict() | settings_of(share, self._order(), self._samples())
+        self._peers.agreement.begin_loop(start)
         self._loop = Loop.begin(cursor, share)
         self._mailbox.put(Slot.PLAN, plan)
         self._publish()
@@ -314,12 +339,14 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         self._has_plan = False
         if loop := loop or self._loop:
             loop.count()
+            self._peers.agreement.count_batch()
         self._publish()
 
     def end_epoch(self, loop: Loop | None = None) -> None:
         self._has_plan = False
         if loop := loop or self._loop:
             loop.end()
+            self._peers.agreement.check_loop()
         self._publish()
 
     def _planned_batches(self) -> Iterator[list[T]]:
@@ -344,6 +371,12 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         needs_even_steps = self._peers.finder.group is not None and not self.uneven
         check_share(self.share, start.position, needs_even_steps=needs_even_steps)
         samples, order = self._samples(), self._order()
+        if self._is_new_run:
+            check_new_run(samples, self.share)
+            if self.restart:
+                self._check_repeat(Repeat.RESTART)
+            elif self._follows_steps and start == (0, 0):
+                self._check_repeat(Repeat.LIGHTNING)
         readers = world_size
         if getattr(samples, "follows_readers", False):
             order = self._with_readers(order, start, workers)
@@ -376,21 +409,11 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         return order
 
     def _compare_ranks(self) -> None:
-        share = self.share
-        if self._peers.are_to_compare():
-            order = self._order()
-            self._peers.agreement.check(
-                {
-                    "len(samples)": share.length,
-                    "a hash of samples.fingerprint": digest(self._identity()),
-                    "batch_size": share.batch_size,
-                    "world_size": share.world_size,
-                    "drop_last": share.drop_last,
-                    "shuffle": order.shuffle,
-                    "seed": order.shuffling_seed,
-                    "order": order.version,
-                }
-            )
+        if self._peers.can_compare() and self._peers.agreement.is_due:
+            self._peers.agreement.check(settings_of(self.share, self._order(), self._samples()))
+
+    def _check_repeat(self, repeat: Repeat) -> None:
+        repeat.check(self._samples(), self._order().shuffling_seed)
 
     def _publish(self) -> None:
         self._mailbox.put(Slot.CURSOR, self._cursor)
@@ -408,12 +431,6 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
     def _samples(self) -> Samples[Any]:
         order = self._order()
         return self._run.get(order.version, order.samples)
-
-    def _identity(self) -> str:
-        samples = self._samples()
-        if not self._order().samples:
-            return str(samples.fingerprint)
-        return json.dumps(course.identity(course.record_of(samples)))
 
     def _has_samples_of(self, state: dict[str, Any]) -> bool:
         saved = SavedRun(state)
