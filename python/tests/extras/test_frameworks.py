@@ -142,7 +142,8 @@ def test_a_killed_run_resumes_on_other_ranks(
         s3.put_object(Bucket=bucket, Key="tokens/0.bin", Body=bytes(range(50)))
         s3.put_object(Bucket=bucket, Key="lines/0.jsonl", Body=lines)
         index(f"s3://{bucket}/lines/", "lines")
-        task += MIXTURE
+        # Lightning's program also validates, so one epoch needs all samples.
+        task += MIXTURE.replace("(tokens, 2)", "(tokens, 1)") if case == "lightning" else MIXTURE
     task = task.replace("corpus", bucket)
     (tmp_path / "task.py").write_text(task + RECORDER)
 
