@@ -16,12 +16,16 @@ def test_hidden_folders_are_no_data(store, s3, caplog):
         store.put("corpus", f"tars/{folder}0.tar", shard({"a.txt": b"1"}))
     assert len(Lines("corpus", "lines/", client=s3)) == 1
     assert not caplog.text
-    assert len(Shards("corpus", "tars/", client=s3)) == 3, "as in earlier releases"
-    assert "0.tar is read, although it is hidden" in caplog.text
+    with pytest.raises(ValueError, match="checkpoints/0.tar is hidden"):
+        Shards("corpus", "tars/", client=s3).read([1])
+    with pytest.raises(ValueError, match="_temporary/0/0.tar is hidden"):
+        Shards("corpus", "tars/**", client=s3).read([0])
+    for pattern in ("tars/*.tar", "tars/_temp*/**"):
+        assert len(Shards("corpus", pattern, client=s3)[:]) == 1
 
 
 @pytest.mark.parametrize("is_indexed", [False, True])
-def test_files_that_are_left_out_are_named(store, s3, caplog, is_indexed):
+def test_files_that_would_be_left_out_are_refused(store, s3, caplog, is_indexed):
     store.put("corpus", "0.jsonl", b"1\n" * 100)
     store.put("corpus", "README", b"Numbers")
     if is_indexed:
@@ -29,8 +33,10 @@ def test_files_that_are_left_out_are_named(store, s3, caplog, is_indexed):
     assert len(Lines("corpus", client=s3)) == 100
     assert not caplog.text
     store.put("corpus", "1.json.gz", bytes(50))
-    assert len(Lines("corpus", client=s3)) == 100
-    assert "such as s3://corpus/1.json.gz" in caplog.text
+    for wanted in ("", "*"):
+        with pytest.raises(ValueError, match="s3://corpus/1.json.gz may have samples"):
+            Lines("corpus", wanted, client=s3).read([0])
+    assert len(Lines("corpus", "*.jsonl", client=s3)[:]) == 100
     store.put("corpus", "2.jsonl.xz", bytes(50))
     with pytest.raises(ValueError, match="2.jsonl.xz is compressed"):
         Lines("corpus", client=s3)
@@ -42,7 +48,7 @@ def test_files_that_are_left_out_are_named(store, s3, caplog, is_indexed):
         ("part-0-c000.json part-1-c000.json", "_SUCCESS _committed.json run.json"),
         ("a.json b.json", "dataset_info.json state.json x/manifest.json a.meta.json a_stats.json"),
         ("c4-train.0.json.gz", "dataset_infos.json metadata.json.gz settings.json"),
-        ("a.jsonl manifest.jsonl", "meta.json b.json c.json.gz a.jsonl.gz"),
+        ("a.jsonl manifest.jsonl", "meta.json b.json a.json.gz a.jsonl.gz"),
         ("a.json", "a.json.gz"),
         ("a.jsonl b.jsonl.gz c.ndjson.GZ", "b.jsonl.gzip"),
     ],

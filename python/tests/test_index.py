@@ -11,7 +11,7 @@ from indexing import index, shuffled
 from test_samples import shard
 
 from strongroom import Buffers, Lines, Objects, Shards, StaleIndexError
-from strongroom.index import catalog, lookup, opening
+from strongroom.index import catalog, coverage, lookup, opening
 from strongroom.index.build import Indexed, store_catalog
 from strongroom.index.cache import Cache
 from strongroom.index.kind import Entry, Folder
@@ -91,15 +91,19 @@ def test_a_replaced_shard_is_named(store, s3, monkeypatch, page, has_batches):
 
 @pytest.mark.parametrize("name", ["00-new.tar", "99.tar", "new/0.tar"])
 @pytest.mark.parametrize("is_extended", [True, False])
-def test_a_new_shard_of_a_large_folder_is_named(store, s3, monkeypatch, caplog, name, is_extended):
+def test_a_new_shard_of_a_large_folder_is_read_or_refused(store, monkeypatch, name, is_extended):
     """Method: more tables follow the last shard than one request lists."""
-    for limit, value in {"PAGE": 4, "AFTER_LAST": 1, "MOST_COMPARED": 0}.items():
+    monkeypatch.setattr(coverage, "AFTER_LAST", 1)
+    for limit, value in {"PAGE": 4, "MOST_COMPARED": 0, "MOST_EXTENDED": 100 * is_extended}.items():
         monkeypatch.setattr(opening, limit, value)
-    monkeypatch.setattr(opening, "MOST_EXTENDED", 100 * is_extended)
     put_shards(store)
     store.put("corpus", name, shard({"a.txt": b""}))
-    assert len(read_all(Shards("corpus", client=s3))) == 9 + is_extended
-    assert f"s3://corpus/{name} is not in the index" in caplog.text
+    samples = Shards("corpus")
+    if is_extended:
+        assert len(read_all(samples)) == 10
+    else:
+        with pytest.raises(StaleIndexError, match=f"s3://corpus/{name} is not in the index"):
+            samples.read([5])
 
 
 def test_any_change_of_a_catalog_is_an_error(store, s3):
@@ -129,6 +133,7 @@ def test_a_catalog_finds_each_sample(store, s3, monkeypatch, count):
 
 def test_indexed_objects_keep_order_and_fingerprint_and_list_one_page(store, s3, monkeypatch):
     monkeypatch.setattr(opening, "PAGE", 3)
+    monkeypatch.setattr(opening, "MOST_COMPARED", 3)
     for number in range(70):
         store.put("corpus", f"train/ä{number}", b"%d" % number)
     listed = Objects("corpus", "train/", client=s3)

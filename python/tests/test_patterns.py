@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 import subprocess
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -53,10 +54,12 @@ def test_patterns_select_what_bash_selects(store: Store, tmp_path: Path) -> None
     compared = 0
     for pattern, line in zip(patterns, lines, strict=True):
         wanted = sorted(set(line.split()).intersection(KEYS))
-        assert [key for key, words in matching(pattern, KEYS, "") if words] == wanted, pattern
-        if 0 < len(wanted) < 6 and start_of(pattern) != pattern and compared < 12:
+        refusals: list[str] = []
+        found = [key for key, words in matching(pattern, KEYS, "", refusals) if words]
+        assert found == wanted, pattern
+        if 0 < len(wanted) < 6 and start_of(pattern) != pattern and compared < 12 and not refusals:
             compared += 1
-            for source in (Lines, Objects):
+            for source in (Lines, partial(Objects, data_only=False)):
                 assert keys_of(source("corpus", pattern)) == wanted, pattern
     assert compared == 12
 
@@ -73,41 +76,42 @@ def test_a_named_file_is_read_whatever_its_name_suggests(store: Store, name: str
 @pytest.mark.parametrize("source", [Lines, Objects])
 @pytest.mark.parametrize("pattern", ["d/**1.jsonl", "d/[^a].jsonl", "d/{1..10}*", "d**e/a.jsonl"])
 def test_a_run_of_an_earlier_release_keeps_its_files(
-    store: Store, caplog: pytest.LogCaptureFixture, source: Any, pattern: str
+    store: Store, source: Any, pattern: str
 ) -> None:
     """Method: release 0.4 has written the records, and the keys that it read."""
     put(store, KEYS)
     golden = json.loads((Path(__file__).parent / "golden" / "patterns.json").read_text())
     record, keys = golden[f"{source.__name__} {pattern}"]
     given = source("corpus", pattern)
-    assert "elease 0.4" in caplog.text
     assert keys_of(course.restored(given, record)) == keys
 
 
-@pytest.mark.parametrize("prefix", ["train", "train/"])
+@pytest.mark.parametrize("prefix", ["train", "train/", "train/*"])
 @pytest.mark.parametrize("kind", [None, "objects", "data-objects"])
-def test_objects_names_or_leaves_out_what_is_no_data(
-    store: Store, caplog: pytest.LogCaptureFixture, prefix: str, kind: str | None
-) -> None:
+def test_objects_leaves_out_what_is_no_data(store: Store, prefix: str, kind: str | None) -> None:
     data = ["train/a.jpg", "train/b.md"]
     keys = ["train/.DS_Store", "train/README.md", "train/_SUCCESS", *data, "train_heldout/a.jpg"]
     put(store, keys)
     if kind:
         index("s3://corpus/train/", kind)
-    samples = Objects("corpus", prefix, data_only=True)
+    samples = Objects("corpus", prefix)
     assert keys_of(samples) == keys_of(samples.reopened()) == data
-    assert (samples._index is not None) == (kind == "data-objects")
-    assert not caplog.text
-    assert keys_of(Objects("corpus", prefix)) == [key for key in keys if key.startswith(prefix)]
-    assert ".DS_Store is read" in caplog.text and "data_only=True" in caplog.text
-    assert ("train_heldout/a.jpg is read" in caplog.text) == (prefix == "train")
+    assert (samples._index is not None) == bool(kind and "*" not in prefix)
+    assert keys_of(Objects("corpus", "train", data_only=False)) == keys
+
+
+def test_objects_takes_a_key_but_no_beginning_of_keys(store: Store) -> None:
+    put(store, ["a.jpg", "a.jpg.bak"])
+    assert keys_of(Objects("corpus", "a.jpg")) == ["a.jpg"]
+    with pytest.raises(ValueError, match="s3://corpus/a names no folder"):
+        keys_of(Objects("corpus", "a"))
 
 
 @pytest.mark.parametrize(
     ("source", "pattern", "names", "validation"),
     [
         (Objects, "d/*", ".a ^ a b", 0.5),
-        (Lines, "d/**.jsonl", "^ a b e/a", 1),
+        (Lines, "d/[^a].jsonl", "^ a", 1),
         (Objects, "d/[^a].jsonl", "^ a", 1),
     ],
 )

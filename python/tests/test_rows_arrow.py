@@ -94,6 +94,9 @@ def test_arrow_files_beside_parquet_files_are_named_and_not_read(store, s3, capl
     assert everything(Rows("corpus", client=s3)) == [{"n": 1}]
     assert "0.arrow" in caplog.text
     assert everything(Rows("corpus", "0.arrow", client=s3)) == [{"n": 1}]
+    store.put("corpus", "1.arrow", to_arrow([pa.record_batch({"n": [2]})]))
+    with pytest.raises(ValueError, match="1.arrow may have samples"):
+        everything(Rows("corpus", client=s3))
 
 
 def test_faults_name_the_file(store, s3, monkeypatch):

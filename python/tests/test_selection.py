@@ -2,12 +2,14 @@
 """Sources of patterns and of lists of files."""
 
 import json
+import pickle
+import re
 
 import pytest
 from indexing import index
 from test_samples import shard
 
-from strongroom import Lines, Objects, Shards
+from strongroom import Lines, Mixture, Objects, Shards, course
 
 FILES = ["data/old/train-0", "data/test-0", "data/train-08", "data/train-09", "data/train-10"]
 
@@ -33,15 +35,8 @@ def files(request, store):
         (["data/train-10.jsonl", "s3://corpus/data/old/train-0.jsonl", "data/*-10.*"], [0, 4]),
     ],
 )
-def test_only_the_named_files_are_read(files, caplog, wanted, numbers):
-    caplog.clear()
+def test_only_the_named_files_are_read(files, wanted, numbers):
     assert Lines("corpus", wanted)[:] == [FILES[each] for each in numbers]
-    assert ("is read together with" in caplog.text) == (numbers == [0, 1])
-
-
-def test_a_folder_with_several_splits_warns(files, caplog):
-    assert len(Lines("corpus", "data/")) == 5
-    assert "s3://corpus/data/test-0.jsonl is read together with" in caplog.text
 
 
 @pytest.mark.parametrize(
@@ -85,8 +80,85 @@ def test_even_a_small_file_that_is_left_out_is_named(store, caplog):
 
 
 @pytest.mark.parametrize(
-    ("pattern", "lacking"), [("train-{08..11}", "11"), ("{test,val}-0", "val")]
+    ("names", "pattern", "lacking"),
+    [
+        ("08 09 10", "{08..11}.jsonl", "11"),
+        ("08 10", "{08..10}*", "9"),
+        ("0", "{0..99999999999}.jsonl", "1"),
+        ("a-0", "{a,b}-*", "b"),
+        ("a/0 a/1 b/0", "{a,b}/{0..1}.jsonl", "b and 1"),
+        ("0-0 0-1 1-1", "{0..1}-{0..1}.jsonl", "1 and 0"),
+        ("0 1", "{0..1}.{jsonl,ndjson}", None),
+        ("0 1", "*.jsonl{,.gz}", None),
+    ],
 )
-def test_a_choice_without_a_file_is_named(files, caplog, pattern, lacking):
-    Lines("corpus", f"data/{pattern}.jsonl")
-    assert f"matches no file with {lacking}" in caplog.text
+@pytest.mark.parametrize("source", [Lines, Objects])
+def test_a_choice_without_a_file_is_refused(store, source, names, pattern, lacking):
+    put(store, names)
+    check(source("corpus", f"d/{pattern}"), lacking and f"matches no file with {lacking}\\.")
+
+
+@pytest.mark.parametrize(
+    ("names", "wanted", "held_by_lines", "held_by_objects"),
+    [
+        ("test/0 train/0", "d", "test/0", "test/0"),
+        ("train2017/a val2017/b", "d/", "val2017/b", "val2017/b"),
+        ("c4-train.0 c4-validation.0", "d/*.jsonl", "c4-validation.0", "c4-validation.0"),
+        ("train/0 train_heldout/0", "d/**", "train_heldout/0", "train_heldout/0"),
+        ("en/dev en/train", "d", "en/dev", None),
+        ("bullet_train/0 test_tube/0", "d", "test_tube/0", None),
+        ("a/test b/train", "d", None, None),
+        ("latest trainer valley", "d", None, None),
+        ("test-0 train-0", "d/{train,test}-*", None, None),
+        ("test-0 train-0", ["d/test-0.jsonl", "d/train-0.jsonl"], None, None),
+    ],
+)
+@pytest.mark.parametrize("is_indexed", [False, True])
+def test_two_splits_are_refused(store, is_indexed, names, wanted, held_by_lines, held_by_objects):
+    """Method: it also follows both pieces of advice in the message."""
+    put(store, names)
+    for source, held in [(Lines, held_by_lines), (Objects, held_by_objects)]:
+        if is_indexed:
+            index("s3://corpus/d/", source.__name__.lower())
+        if error := check(source("corpus", wanted), held and f"d/{held}.jsonl would be read tog"):
+            alone, both = re.findall("'(.*?)'", error)
+            assert (len(source("corpus", alone)[:]), len(source("corpus", both)[:])) == (1, 2)
+
+
+def test_the_parts_of_a_refused_source_are_refused(store):
+    put(store, " ".join(f"{split}/{at}" for split in ("test", "train") for at in range(9)))
+    lines = Lines("corpus", "d")
+    for samples in (*lines.split(0.5), Mixture([(lines, 1)]), pickle.loads(pickle.dumps(lines))):
+        check(samples, "would be read together")
+
+
+@pytest.mark.parametrize("source", [Lines, Objects])
+def test_a_second_split_does_not_join_a_run(store, source):
+    put(store, "train-0")
+    record = course.record_of(source("corpus", "d"))
+    put(store, "val-0")
+    resumed = course.restored(source("corpus", "d"), record)
+    assert len(resumed[:]) == 1
+    with pytest.raises(ValueError, match="val-0.jsonl would be read together"):
+        resumed.reopened()
+
+
+def test_two_stars_in_a_name_hide_no_folder(store):
+    put(store, "0")
+    check(Lines("corpus", "d/**.jsonl"), None)
+    put(store, "a/1")
+    check(Lines("corpus", "d/**.jsonl"), "would leave out a/1.jsonl")
+
+
+def put(store, names):
+    for name in names.split():
+        store.put("corpus", f"d/{name}.jsonl", b"1")
+
+
+def check(samples, refusal):
+    if refusal is None:
+        assert samples[:]
+        return None
+    with pytest.raises(ValueError, match=refusal) as error:
+        samples.read([0])
+    return str(error.value)

@@ -11,6 +11,7 @@ import random
 import tarfile
 from bisect import bisect_left, bisect_right
 from collections import Counter
+from datetime import datetime, timezone
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -19,7 +20,7 @@ import pytest
 from strongroom import Lines, Missing, Objects, Rows, Shards
 from strongroom.cursor import Place
 from strongroom.epoch import Plan, read_epoch
-from strongroom.index import lookup, opening
+from strongroom.index import coverage, lookup, opening
 from strongroom.index.build import listed, write_index
 from strongroom.index.kind import SUFFIX, Folder
 from strongroom.lines import LineKind
@@ -33,6 +34,7 @@ RANKS, BATCH_SIZE, STEPS = 1024, 8, 4
 SAMPLES = RANKS * BATCH_SIZE * STEPS
 SAMPLE_BYTES = 2048
 FILES = 64
+UPLOADED = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
 
 class Counting:
@@ -60,14 +62,18 @@ class Counting:
             body = request["Body"]
             self.objects[request["Key"]] = body.read() if hasattr(body, "read") else bytes(body)
             return {}
-        after = bisect_right(self.keys, request["StartAfter"])
-        return {"Contents": self._page(after, request["MaxKeys"])}
+        after = bisect_right(self.keys, request.get("StartAfter", ""))
+        page = self._page(after, request["MaxKeys"])
+        return {"Contents": page, "IsTruncated": after + len(page) < len(self.keys)}
 
     def _page(self, at, count):
         self.counts["requests"] += 1
         keys = self.keys[at : at + count]
+        self.counts["pages"] += 1
+        sizes = (len(self.objects[key]) for key in keys)
         return [
-            {"Key": key, "ETag": self.etags[key], "Size": len(self.objects[key])} for key in keys
+            {"Key": key, "ETag": self.etags[key], "Size": size, "LastModified": UPLOADED}
+            for key, size in zip(keys, sizes, strict=True)
         ]
 
     def _item(self, item):
@@ -135,12 +141,19 @@ def simulate(objects, kind, make, numbers_in):
         client.counts = Counter()
     assert sorted(seen) == list(range(SAMPLES))
     both = [start + epoch for start, epoch in zip(starts, epochs, strict=True)]
+    plain = [each["index"] for each, epoch in zip(both, epochs, strict=True) if not epoch["pages"]]
+    stretch = min(coverage.STRETCH / sum(not key.endswith(SUFFIX) for key in objects), 1)
     return {
         "requests at start": max(each["requests"] for each in starts),
         "bytes at start": max(each["index"] + each["data"] for each in starts),
-        "requests in an epoch": max(each["requests"] for each in epochs),
+        "requests in an epoch": max(each["requests"] for each in epochs if not each["pages"]),
+        "the same with comparing": max(each["requests"] for each in epochs),
+        "pages of all ranks / of the folder": sum(each["pages"] for each in epochs)
+        / -(-len(objects) // 1000),
         "data read / stored": sum(each["data"] for each in both) / stored["data"],
-        "index of a rank / stored": max(each["index"] for each in both) / stored["index"],
+        "index of a rank / stored": max(plain) / stored["index"],
+        "the same, less its stretch": max(each["index"] for each in both) / stored["index"]
+        - stretch,
     }
 
 
@@ -149,8 +162,11 @@ def check(found, most_data=1.0, most_index=0.1):
     assert found["requests at start"] <= 6, "two listings, the head, and three levels of nodes"
     assert found["bytes at start"] <= 32 << 10
     assert found["requests in an epoch"] <= STEPS + 2
+    assert found["the same with comparing"] <= 2 * (STEPS + 2)
+    assert 1 <= found["pages of all ranks / of the folder"] <= 2
     assert found["data read / stored"] <= most_data
     assert found["index of a rank / stored"] <= most_index
+    assert found["the same, less its stretch"] <= most_index
 
 
 @pytest.fixture(autouse=True)

@@ -13,7 +13,7 @@ from strongroom.client import models
 from strongroom.index.build import catalog_name
 from strongroom.index.kind import Folder, Kind
 from strongroom.index.opening import as_folder
-from strongroom.index.renewal import renew_index
+from strongroom.index.renewal import has_catalog, renew_index
 from strongroom.lines import LineKind
 from strongroom.mds import MdsKind
 from strongroom.reads import Origin
@@ -34,9 +34,10 @@ def main() -> None:
     index.add_argument(
         "--kind",
         choices=("shards", "tokens", "lines", "rows", "mds", "objects", "data-objects"),
+        metavar="{shards,tokens,lines,rows,mds,objects}",
         default="shards",
         help="the samples: members of tar shards (the default), tokens, JSON lines, "
-        "Parquet or Arrow, MosaicML's MDS, objects, or objects for data_only=True",
+        "Parquet or Arrow, MosaicML's MDS, or objects",
     )
     index.add_argument("--dtype", help="of token files without a header, such as uint16")
     arguments = parser.parse_args()
@@ -59,10 +60,12 @@ def main() -> None:
 
 def _index(bucket: str, prefix: str, name: str, dtype: str | None) -> str:
     kinds: list[Kind] = [TarKind(), TokenKind(dtype), LineKind(), RowKind(), MdsKind()]
-    kinds += [ObjectKind(prefix), ObjectKind(prefix, data_only=True)]
-    [kind] = (each for each in kinds if each.name == name)
+    kind = next((each for each in kinds if each.name == name), None) or ObjectKind(prefix)
     folder = Folder(Origin(bucket, None), prefix)
     head = renew_index(kind, folder)
+    # Runs may still read that catalog, and it must not keep the key of a destroyed object.
+    if (earlier := kind.earlier()) and has_catalog(earlier, folder):
+        renew_index(earlier, folder)
     units = f"{head.root.units} {'tokens' if name == 'tokens' else 'samples'}"
     return f"{folder.address(catalog_name(kind))}: {units} in {head.shards} shards"
 

@@ -5,7 +5,7 @@ record of the samples that the run was reading. From both, this module makes tho
 or carries the run over to what the program now wants.
 
     source      {"id": words, "at": address, "in": folder, "samples": number, "pin": its files,
-                 "joined": [epoch, position, source]}
+                 "joined": [epoch, position, source], "compares": true, for `guard`}
     mixture     {"members": [source with "slot" and "marks", …], "former": […], "recipe": …}
 
 A record is JSON, and has no names: only digests.
@@ -17,12 +17,14 @@ import logging
 import math
 import re
 from collections import defaultdict
+from collections.abc import Callable, Iterator
 from itertools import product
 from typing import Any
 
 from strongroom.cursor import Place
 from strongroom.errors import ChangedDataError
 from strongroom.grown import Grown, grown, latest
+from strongroom.guard import Guard
 from strongroom.mixture import Mixture
 from strongroom.recipe import Recipe, Stage
 from strongroom.source import Samples, Source, address_of, contents_of, short_digest, splits_of
@@ -49,6 +51,8 @@ def record_of(samples: Samples[Any]) -> Record:
     record |= {"id": _words(samples), "in": _folder(address), "samples": len(samples)}
     if isinstance(samples, Source) and (pin := latest(samples).pin()):
         record["pin"] = pin
+    if any(guard.compares for guard in guards_of(samples)):
+        record["compares"] = True
     if isinstance(samples, Grown):
         record["joined"] = [*samples.joined, record_of(samples.earlier)]
     return record
@@ -56,6 +60,14 @@ def record_of(samples: Samples[Any]) -> Record:
 
 def restored(given: Samples[Any], record: Record) -> Samples[Any] | None:
     """The samples of a record, if the program's have them, perhaps beside further files."""
+    found = _restored(given, record)
+    if found is not None and "recipe" not in record:
+        for guard in guards_of(given):
+            guard.resume(compares="compares" in record)
+    return found
+
+
+def _restored(given: Samples[Any], record: Record) -> Samples[Any] | None:
     if isinstance(given, Mixture) or "recipe" in record:
         if not (isinstance(given, Mixture) and "recipe" in record):
             return None
@@ -115,11 +127,26 @@ def with_new_files(samples: Samples[Any], seed: int | None, place: Place) -> Sam
     return mixture
 
 
-def as_indexed(samples: Samples[Any]) -> Samples[Any]:
-    """Without the files that their stored indexes lack. Release 0.3 could overlook those."""
+def earlier_forms(samples: Samples[Any]) -> Iterator[Samples[Any]]:
+    """What release 0.3 may have made of the program's sources. It could overlook the files that a
+    stored index lacks, and `Objects` read every key with its prefix.
+    """
+
+    def changed(it: Samples[Any], change: Callable[[Source[Any]], Any]) -> Samples[Any]:
+        if isinstance(it, Mixture):
+            return it.with_sources([changed(source, change) for source in it.sources])
+        return (change(it) or it) if isinstance(it, Source) else it
+
+    yield samples
+    yield changed(samples, lambda it: it.as_indexed())
+    yield (earlier := changed(samples, lambda it: it._as_earlier()))
+    yield changed(earlier, lambda it: it.as_indexed())
+
+
+def guards_of(samples: Samples[Any]) -> list[Guard]:
     if isinstance(samples, Mixture):
-        return samples.with_sources(list(map(as_indexed, samples.sources)))
-    return samples.as_indexed() if isinstance(samples, Source) else samples
+        return [guard for source in samples.sources for guard in guards_of(source)]
+    return latest(samples).guards() if isinstance(samples, Source) else []
 
 
 def identity(record: Record) -> Any:

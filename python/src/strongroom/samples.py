@@ -7,19 +7,22 @@ import hashlib
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
-from itertools import islice
+from os.path import commonprefix
 from typing import Any, NamedTuple
 
 from strongroom.client import Client
 from strongroom.errors import ErasedError
+from strongroom.guard import Guard, after_reopening
 from strongroom.index import opening
+from strongroom.index.build import of_entries
 from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
 from strongroom.index.lookup import Index
-from strongroom.index.opening import as_folder, stored_index
-from strongroom.index.other_files import check_objects, is_data
+from strongroom.index.opening import as_folder, guard_of, stored_index, survey_of
+from strongroom.index.other_files import is_data
 from strongroom.index.patterns import WILDCARD, matching, start_of
 from strongroom.index.pins import changed_file, earlier_files, earlier_index, spread
 from strongroom.index.selection import is_pattern
+from strongroom.index.survey import Survey, names_held_out
 from strongroom.names import Names
 from strongroom.part import Part, Ranges
 from strongroom.reads import Origin, Reads, run
@@ -37,18 +40,22 @@ class Object(NamedTuple):
 
 
 class Objects(Source[Object]):
-    """Every object below a prefix is a sample, in the order of the keys.
+    """Every file of a folder is a sample, in the order of the keys. Files such as `.DS_Store` and
+    `_SUCCESS` are left out, as by all other sources.
 
-    Without an index, the bucket is listed once, here. `keys` names the objects instead, if you know
+    Without an index, the folder is listed once, here. `keys` names the objects instead, if you know
     them already. `into` gives the memory for each body, as for `Client.get`.
 
-    With `data_only`, the prefix is a folder, and files such as `.DS_Store` and `_SUCCESS` are left
-    out, as by all other sources.
+    `data_only=False` reads every key that begins with the prefix, as releases up to 0.5 did. A
+    loaded state of such a run does that by itself.
     """
 
     _listed: tuple[str, bool] | None = None
     """Prefix or pattern, and whether an index may be used, unless the keys were named."""
     _data_only = False
+    _has_shell_patterns = False
+    """With `_is_earlier`: the run has begun with release 0.5."""
+    _guard: Guard | None = None
 
     def __init__(
         self,
@@ -59,7 +66,7 @@ class Objects(Source[Object]):
         client: Client | None = None,
         into: Any = None,
         index: bool = True,
-        data_only: bool = False,
+        data_only: bool = True,
     ) -> None:
         self._data_only = data_only
         self._origin = Origin(bucket, client, into)
@@ -68,29 +75,52 @@ class Objects(Source[Object]):
         if keys is None and isinstance(prefix, str):
             self._listed = prefix, index
             self._list(prefix, index)
+            if data_only and not len(self):
+                self._list_for_a_state(prefix, index)
         else:
             self.keys = Names(prefix if keys is None else keys)
         if self._index is None and not self.keys:
             raise FileNotFoundError(f"s3://{bucket}/{prefix} has no objects")
 
     def _list(self, prefix: str, use_stored: bool) -> None:
-        origin = self._origin.plain()
+        origin, is_earlier = self._origin.plain(), self._is_earlier and not self._has_shell_patterns
         is_prefix = not is_pattern(origin, prefix)
-        start = prefix if is_prefix else start_of(prefix, is_earlier=self._is_earlier)
+        start = prefix if is_prefix else start_of(prefix, is_earlier=is_earlier)
         if is_prefix and self._data_only:
             start = as_folder(start)
         kind, folder = ObjectKind(start, data_only=self._data_only), Folder(origin, start)
-        self._index, listing = stored_index(kind, folder, use_stored=use_stored and is_prefix)
-        if self._index is not None:
-            listing = iter([*islice(listing, opening.PAGE), Listed(self._index.head.last, "", 1)])
-        keys: Iterable[str] = (start + each.name for each in listing if kind.is_shard(each))
-        if not is_prefix:
-            found = matching(prefix, keys, origin.address(prefix), is_earlier=self._is_earlier)
-            keys = (key for key, _ in found)
-        if self._index is None:
-            keys = self.keys = Names(keys)
-        if not self._data_only:
-            check_objects(folder, keys, is_prefix=is_prefix)
+        stored = stored_index(kind, folder, use_stored=use_stored and is_prefix)
+        parent = Folder(origin, start[: start.rfind("/") + 1])
+        refusals: list[str] = []
+        if stored.index is None:
+            keys = (start + each.name for each in stored.listing if kind.is_shard(each))
+            if not is_prefix:
+                found = matching(
+                    prefix, keys, origin.address(prefix), refusals, is_earlier=is_earlier
+                )
+                keys = (key for key, _ in found)
+            survey = Survey(kind)
+            self._index, self.keys = None, Names(_surveyed(keys, survey, parent))
+        else:
+            self._index = _without_others(kind, stored.index)
+            survey = survey_of(self._index)
+        is_named = not is_prefix and names_held_out(prefix[len(parent.prefix) :])
+        allows_splits = is_named or not self._data_only
+        refusal = stored.stale or survey.refusal(parent, allows_splits=allows_splits)
+        self._guard = guard_of(kind, folder, refusal or "".join(refusals[:1]), stored.comparison)
+
+    def _list_for_a_state(self, prefix: str, use_stored: bool) -> None:
+        """There is no such folder, but a run of an earlier release may have read the prefix."""
+        self._data_only = False
+        del self.keys
+        self._list(prefix, use_stored)
+        origin = self._origin
+        if self._index is None and self.keys[:1] == [prefix] and not prefix.endswith("/"):
+            self._data_only, self.keys, self._guard = True, Names([prefix]), None
+        elif len(self):
+            advice = "Name a folder with data, a pattern such as 'train*', or a list of keys"
+            refusal = f"{origin.address(prefix)} names no folder or pattern with data. {advice}"
+            self._guard = guard_of(ObjectKind(prefix), Folder(origin, prefix), refusal)
 
     @property
     def address(self) -> str:
@@ -102,14 +132,22 @@ class Objects(Source[Object]):
 
     def pinned(self, pin: Any) -> Objects | None:
         count, word, identity = pin if len(pin) == 3 else (0, "", "")
-        found = self._among(self.reopened() if count > len(self) else self, count, word, identity)
-        return found or self._among(self._as_earlier(), count, word, identity)
+        found = self._among(
+            self._listed_again() if count > len(self) else self, count, word, identity
+        )
+        found = found or self._among(self._with_every_key(), count, word, identity)
+        if not found and self._listed and WILDCARD.search(self._listed[0]):
+            return self._among(self._as_earlier(), count, word, identity)
+        return found
 
     def _as_earlier(self) -> Objects | None:
-        if not (self._listed and WILDCARD.search(self._listed[0])):
-            return None
+        return self._with_every_key(has_shell_patterns=False)
+
+    def _with_every_key(self, *, has_shell_patterns: bool = True) -> Objects | None:
+        """As release 0.5 has selected them, or with the patterns of 0.4."""
         earlier = copy.copy(self)
-        earlier._is_earlier = True
+        earlier._is_earlier, earlier._has_shell_patterns = True, has_shell_patterns
+        earlier._data_only = False
         return earlier.reopened()
 
     @staticmethod
@@ -125,12 +163,32 @@ class Objects(Source[Object]):
         return next((each for each in found if short_digest(each.fingerprint) == identity), None)
 
     def reopened(self) -> Objects | None:
+        is_checked = self._guard is not None and self._guard.compares
+        if self._data_only and self._index and not (self._index.kind.earlier() or is_checked):
+            # A state has chosen a catalog with every key.
+            return self._with_every_key()
+        other = self._listed_again()
+        if other is not None and self._is_earlier:
+            other._guard = None
+        elif other is not None:
+            had_reason = bool(other._guard and other._guard.refusal) and self._has_both_splits()
+            other._guard = after_reopening(self._guard, other._guard, had_reason=had_reason)
+        return other
+
+    def _listed_again(self) -> Objects | None:
         if self._listed is None:
             return None
         other = self._with(None, ())
         del other.keys
         other._list(*self._listed)
-        return other
+        # A prefix that is no folder may be the key of a file.
+        return other if len(other) else None
+
+    def _has_both_splits(self) -> bool:
+        if self._index is not None:
+            return bool(survey_of(self._index).telling_names)
+        skipped = commonprefix([self.keys[0], self.keys[-1]]).rfind("/") + 1
+        return bool(Survey(ObjectKind(""), (key[skipped:] for key in self.keys)).telling_names)
 
     def files(self) -> Iterator[tuple[str, int]]:
         """The keys of a list count in full: their last parts may all be the same."""
@@ -171,7 +229,7 @@ class Objects(Source[Object]):
         other = copy.copy(self)
         for cached in ("keys", "fingerprint"):
             vars(other).pop(cached, None)
-        other._index = index
+        other._index, other._guard = index, None
         if index is None:
             other.keys = Names(keys)
         return other
@@ -194,6 +252,8 @@ class Objects(Source[Object]):
             items = [origin.item(self.keys[each]) for each in indices]
         else:
             places = yield from index.locate(indices)
+            if self._data_only and self._guard and self._guard.compares:
+                _check_data(index, (entry for entry, _ in places))
             items = [origin.item(index.key(entry), None, entry.etag) for entry, _ in places]
         bodies = yield from origin.read_unless_erased(items)
         return [
@@ -210,13 +270,33 @@ class Objects(Source[Object]):
         return digest.hexdigest()
 
 
+def _surveyed(keys: Iterable[str], survey: Survey, folder: Folder) -> Iterator[str]:
+    for key in keys:
+        survey.add(key[len(folder.prefix) :])
+        yield key
+
+
+def _without_others(kind: Kind, index: Index) -> Index:
+    """A catalog of earlier releases has every object. A large one is checked while it is read."""
+    if index.kind.name == kind.name or index.head.shards > opening.MOST_COMPARED:
+        return index
+    entries = (entry for entry in index.entries() if is_data(entry.name))
+    return Index(kind, index.folder, of_entries(kind, index.folder, entries), {})
+
+
+def _check_data(index: Index, entries: Iterable[Entry]) -> None:
+    for entry in entries if index.kind.earlier() is None else ():
+        if not is_data(entry.name):
+            raise index.stale(f"{index.folder.address(entry.name)} is in the index, and is no data")
+
+
 class ObjectKind(Kind):
     name = "objects"
     description = "objects"
     suffixes = ()
     _data_only = False
 
-    def __init__(self, prefix: str, *, data_only: bool = False) -> None:
+    def __init__(self, prefix: str, *, data_only: bool = True) -> None:
         self._prefix, self._data_only = prefix, data_only
         if data_only:
             self.name = "data-objects"
@@ -232,6 +312,12 @@ class ObjectKind(Kind):
         # Some programs make empty objects that stand for folders.
         is_folder = not listed.size and (self._prefix + listed.name).endswith("/")
         return not is_folder and not listed.name.endswith(SUFFIX)
+
+    def earlier(self) -> Kind | None:
+        return ObjectKind(self._prefix, data_only=False) if self._data_only else None
+
+    def options(self) -> str:
+        return "--kind objects"
 
     def identify(self, identity: Identity, entry: Entry, summary: bytes) -> None:
         """The same fingerprint as without an index: of all keys, and then of where they end."""

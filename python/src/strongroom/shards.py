@@ -22,11 +22,13 @@ from strongroom.batch import Item
 from strongroom.call import erased_error
 from strongroom.client import Client
 from strongroom.errors import ErasedError
+from strongroom.guard import Guard
 from strongroom.index.kind import Entry, Folder, Identity, Kind, Listed, Scan
 from strongroom.index.lookup import Index
-from strongroom.index.opening import as_folder, index_in_memory, named_index, stored_index
+from strongroom.index.opening import as_folder, guard_of, guarded_index, named_index, stored_index
 from strongroom.index.other_files import refuse_compressed
 from strongroom.index.source import IndexedSource
+from strongroom.index.survey import Survey
 from strongroom.reads import Origin, Reads, changed
 from strongroom.shard_index import INDEX, key_hash
 from strongroom.shard_listing import ListedShards
@@ -52,6 +54,8 @@ class Shards(IndexedSource[Sample]):
     Extensions are returned in lower case.
     """
 
+    _listed_guard: Guard | None = None
+
     def __init__(
         self,
         bucket: str,
@@ -66,23 +70,28 @@ class Shards(IndexedSource[Sample]):
         stored = named_index(kind, origin, prefix, use_stored=index)
         if stored is None:
             folder = Folder(origin, as_folder(str(prefix)))
-            stored, listing = stored_index(kind, folder, use_stored=index)
-            found = {each.name: each for each in listing} if stored is None else {}
-            if index and INDEX in found:
+            there = stored_index(kind, folder, use_stored=index)
+            found = {each.name: each for each in there.listing}
+            if index and there.index is None and INDEX in found:
                 refuse_compressed(kind, folder, found)
                 self._shards, self.prefix = ListedShards(folder, found), folder.prefix
                 earlier = self._shards.index
                 self._identity = len(earlier), earlier.fingerprint, earlier.contents
+                refusal = there.stale or Survey(kind, kind.shards(found)).refusal(folder)
+                self._listed_guard = guard_of(kind, folder, refusal)
                 return
-            if stored is None:
-                stored = index_in_memory(kind, folder, iter(found.values()))
-            stored.use_stored = index
+            there.listing = found.values()
+            stored = guarded_index(kind, folder, there, index)
         self._index, self.prefix = stored, stored.folder.prefix
         self._prepare()
 
     def _prepare(self) -> None:
         self._shards = index = self._index
         self._identity = len(index), index.head.fingerprint, index.head.contents
+
+    @property
+    def _guard(self) -> Guard | None:
+        return self._listed_guard if isinstance(self._shards, ListedShards) else super()._guard
 
     @property
     def address(self) -> str:

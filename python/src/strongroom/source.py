@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar, overload
 
 from strongroom.errors import ErasedError
+from strongroom.guard import Guard
 from strongroom.order import Permutation
 from strongroom.part import Part
 from strongroom.reads import Reads, run, together
@@ -98,11 +99,24 @@ class Source(ABC, Generic[S]):
     def read(self, indices: Sequence[int]) -> list[S]:
         """These samples, in this order."""
         samples = []
-        for sample in run(self.reads(indices)):
+        for sample in run(self._guarded_reads(indices)):
             if isinstance(sample, Undecodable):
                 raise sample.error
             samples.append(sample)
         return samples
+
+    @property
+    def _guard(self) -> Guard | None:
+        return None
+
+    def guards(self) -> list[Guard]:
+        """Its own, or those of the sources that it is made of."""
+        return [self._guard] if self._guard else []
+
+    def _guarded_reads(self, indices: Sequence[Any]) -> Reads[list[S | Undecodable]]:
+        if guard := self._guard:
+            guard.check(indices, len(self))
+        return (yield from self.reads(indices))
 
     @overload
     def __getitem__(self, index: int) -> S: ...
@@ -239,7 +253,7 @@ def name_of(samples: Samples[Any], index: Any) -> str:
 
 def reads_of(samples: Samples[Any], indices: Sequence[Any]) -> Reads[list[Any]]:
     if isinstance(samples, Source) and shares_requests(samples):
-        return (yield from samples.reads(indices))
+        return (yield from samples._guarded_reads(indices))
     return _own_read(samples, indices)
 
 

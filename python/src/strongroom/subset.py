@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, TypeVar
 
 from strongroom.errors import ChangedDataError
+from strongroom.guard import Guard
 from strongroom.part import Part, Ranges
 from strongroom.reads import Reads
 from strongroom.sides import Within, _Side, even_sides, sides_by_file  # noqa: F401 - in pickles
@@ -119,6 +120,9 @@ class Subset(Source[S]):
 
     def versions(self) -> dict[str, str]:
         return self._whole.versions()
+
+    def guards(self) -> list[Guard]:
+        return self._whole.guards()
 
     def reads(self, indices: Sequence[int]) -> Reads[list[S | Undecodable]]:
         if refusal := self._current()._refusal:

@@ -6,6 +6,7 @@ Method: `golden/splits.json` has what `saved_run` returned with that release.
 
 import json
 import pickle
+import re
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,7 @@ from torchdata.stateful_dataloader import StatefulDataLoader
 
 import strongroom
 from strongroom import ChangedDataError, Lines, Mixture, Objects
+from strongroom.index import patterns
 from strongroom.torch import DataLoader, MapDataset, StreamingDataset
 
 GOLDEN = Path(__file__).parents[1] / "golden" / "splits.json"
@@ -33,7 +35,9 @@ SPLITS: dict[str, Any] = {
 
 
 @pytest.fixture(autouse=True)
-def corpus(store):
+def corpus(store, monkeypatch):
+    # These tests read before they load a state, which `**` in a name would not allow.
+    monkeypatch.setattr(patterns, "JOINED_STARS", re.compile("(?!)"))
     store.page = 1000
     for name in (".a", "^", "a", "b", "b/a", "c", "d"):
         put(store, name)

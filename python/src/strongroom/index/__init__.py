@@ -6,6 +6,7 @@
 
 A shard is any object with samples. Each `Kind` of samples says which objects are its shards, and
 what their tables hold. `build` and `renewal` write an index. `opening` and `selection` find it,
-`pins` finds an earlier one, and `lookup` reads it. A data set without a stored index builds the
-same one in memory. docs/reference/formats/index.md specifies the bytes.
+`coverage` compares it with its folder, `pins` finds an earlier one, and `lookup` reads it. A data
+set without a stored index builds the same one in memory. docs/reference/formats/index.md specifies
+the bytes.
 """

@@ -28,6 +28,7 @@ from strongroom.index.kind import (
     table_name,
 )
 from strongroom.index.other_files import check_files
+from strongroom.index.survey import Survey
 from strongroom.reads import run
 from strongroom.upload import Upload
 
@@ -87,10 +88,11 @@ def of_entries(kind: Kind, folder: Folder, entries: Iterable[Entry]) -> bytes:
 
 
 def _catalog(kind: Kind, folder: Folder, shards: Iterable[Indexed], nodes: IO[bytes]) -> Head:
-    tree, identity = TreeWriter(nodes), Identity()
+    tree, identity, survey = TreeWriter(nodes), Identity(), Survey(kind)
     count, last = 0, ""
     for entry, summary, _ in shards:
         tree.add(entry)
+        survey.add(entry.name)
         count, last = count + 1, entry.name
         if entry.units:
             identity.etags.update(f'"{entry.etag}" {entry.companion}'.encode())
@@ -100,7 +102,8 @@ def _catalog(kind: Kind, folder: Folder, shards: Iterable[Indexed], nodes: IO[by
         raise FileNotFoundError(f"{folder.address('')} has no {kind.description}")
     words = [identity.etags, identity.bytes] if kind.has_checksums else [identity.etags]
     contents = " ".join(word.hexdigest() for word in words)
-    return Head(kind.name, count, last, kind.fingerprint(identity), contents, kind.facts(), root)
+    facts = kind.facts() | {"telling": survey.telling_names}
+    return Head(kind.name, count, last, kind.fingerprint(identity), contents, facts, root)
 
 
 def indexed(

@@ -121,6 +121,8 @@ class Kind:
     has_tables = False
     has_checksums = False
     """Whether `identify` adds to `Identity.bytes`."""
+    needs_listing = False
+    """Whether only a listing of the whole folder tells which files are shards."""
 
     def has_suffix(self, name: str) -> bool:
         """Nothing else is asked of the name of a file that a program has named."""
@@ -142,6 +144,14 @@ class Kind:
         It is called with or without a stored index, and for a pattern, but not for named files.
         `found` is as for `shards`.
         """
+
+    def passed_over(self, found: dict[str, Listed]) -> str:
+        """A file that `shards` leaves out on a guess, although it may have further samples."""
+        return ""
+
+    def earlier(self) -> Kind | None:
+        """A kind of earlier releases whose catalog has all shards of this one, among others."""
+        return None
 
     def is_known(self, name: str) -> bool:
         """Whether a file belongs to this kind's folders and has no samples. No warning names it."""

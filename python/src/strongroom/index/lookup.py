@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
+from typing import Any
 
 from strongroom.batch import Missing
 from strongroom.call import ERASED
 from strongroom.errors import StaleIndexError
+from strongroom.guard import Guard
 from strongroom.index import table
 from strongroom.index.build import catalog_name, kept_name, of_entries
 from strongroom.index.cache import Cache
@@ -38,6 +40,8 @@ class Index:
     """The stored index of its folder, if that lacks some of its shards."""
     use_stored = True
     """Whether the program allows a stored catalog."""
+    guard: Guard | None = None
+    """If a new run must not read these files, or not without comparing them with the folder."""
 
     def __init__(
         self,
@@ -125,6 +129,21 @@ class Index:
             if nodes[pointers[0]].is_leaf:
                 return children
             pointers = children[: count // LEAF_ENTRIES + 1]
+
+    def entries_around(self, first: int, last: int) -> Reads[list[Entry]]:
+        """At least those from the entry with one unit to the entry with another."""
+        level: list[tuple[int, Any]] = [(0, self.head.root)]
+        while True:
+            nodes = yield from self._read_nodes([pointer for _, pointer in level])
+            is_leaf = nodes[level[0][1]].is_leaf
+            level = [
+                (base + start, child)
+                for base, pointer in level
+                for start, child in zip(*nodes[pointer][:2], strict=False)
+                if base + start <= last and base + start + child.units >= first
+            ]
+            if is_leaf:
+                return [entry for _, entry in level]
 
     def rows(self, places: Sequence[tuple[Entry, int]]) -> Reads[list[bytes]]:
         """Rows of tables, each by its shard and its number."""

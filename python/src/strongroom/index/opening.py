@@ -1,20 +1,22 @@
-"""Finds the index of a data set, and checks it against the folder as far as that is cheap.
+"""Finds the index of a data set, and what speaks against reading its files.
 
-A folder may have millions of shards and a thousand readers. So each reader lists only its first
-pages, and what follows the last indexed shard. Other shards are checked when they are read, by
-their ETag.
+A reader compares a small folder with its stored index at once. Of a large folder, it compares the
+first page and what follows the last indexed shard, and the rest while it reads (`coverage`).
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from itertools import chain, islice
 
 from botocore.exceptions import ClientError
 
 from strongroom.client import Client
+from strongroom.errors import StaleIndexError
+from strongroom.guard import Guard
 from strongroom.index.build import (
     catalog_name,
     in_memory,
@@ -24,23 +26,39 @@ from strongroom.index.build import (
     scanned,
     shards_of_folder,
 )
-from strongroom.index.kind import SUFFIX, Entry, Folder, Kind, Listed
+from strongroom.index.coverage import Comparison, difference
+from strongroom.index.kind import Entry, Folder, Kind, Listed
 from strongroom.index.lookup import Index, read_catalog
-from strongroom.index.other_files import check_files
+from strongroom.index.other_files import check_files, passed_over
 from strongroom.index.patterns import WILDCARD, EarlierNames
+from strongroom.index.pins import spread
 from strongroom.index.selection import files_of_shard, is_pattern, select
+from strongroom.index.survey import Survey
 from strongroom.outage import error_code
 from strongroom.reads import Origin, run
 
 PAGE = 1000
 """Entries in a page of a listing."""
-AFTER_LAST = 16
-MOST_COMPARED = 2000
+MOST_COMPARED = 10_000
 """A folder with so many shards is compared with its index as a whole."""
 MOST_EXTENDED = 100_000
-"""For a larger index, added shards are only named: each process would have to list the folder."""
+"""A larger index that lacks shards is refused: each process would have to list the folder."""
+SURVEYED = 64
+"""Shards of a large catalog that has no telling names, as those of earlier releases."""
 
 _log = logging.getLogger(__name__)
+
+
+@dataclass
+class Stored:
+    """What a reader finds in a folder."""
+
+    index: Index | None
+    """`None`: the reader must index the folder itself."""
+    listing: Iterable[Listed]
+    """Lazy. With an index, it is empty unless all of it was compared."""
+    stale: StaleIndexError | None = None
+    comparison: Comparison | None = None
 
 
 def as_folder(prefix: str) -> str:
@@ -70,13 +88,16 @@ def reopen_index(index: Index) -> Index:
     if index.is_stored and not index.named:
         return _folder_index(kind, folder, index.use_stored)
     if index.named:
-        _, shards, found = select(kind, folder.origin, index.named)
+        _, shards, found, refusal = select(kind, folder.origin, index.named)
     else:
         listing = listed(folder, folder.origin.client.listing(folder.origin.bucket, folder.prefix))
         found = {each.name: each for each in listing}
         shards = list(shards_of_folder(kind, folder, found).values())
     new = _from_entries(kind, folder, shards, found, index)
     new.named, new.use_stored = index.named, index.use_stored
+    if not index.named:
+        refusal = survey_of(new).refusal(folder) or passed_over(kind, folder, found)
+    new.guard = guard_of(kind, folder, refusal)
     return new
 
 
@@ -115,74 +136,98 @@ def named_index(
     return None
 
 
-def index_in_memory(kind: Kind, folder: Folder, listing: Iterator[Listed]) -> Index:
-    shards = indexed(kind, folder, listing, is_kept=False)
-    return Index(kind, folder, *in_memory(kind, folder, shards))
-
-
-def stored_index(
-    kind: Kind, folder: Folder, *, use_stored: bool = True
-) -> tuple[Index | None, Iterator[Listed]]:
-    """An index of the folder's shards if one is stored, and the folder's lazy listing."""
+def stored_index(kind: Kind, folder: Folder, *, use_stored: bool = True) -> Stored:
+    """The index may be of `kind.earlier()`."""
     origin = folder.origin
     rest = listed(folder, origin.client.listing(origin.bucket, folder.prefix))
     if not use_stored:
-        return None, rest
+        return Stored(None, rest)
     try:
         page = list(islice(rest, PAGE))
     except ClientError as error:
-        # The permission to read a data set need not include listing.
+        # The permission to read a data set need not include listing. Its index then says which
+        # files it has.
         if error_code(error) == "AccessDenied" and (index := _catalog(kind, folder)) is not None:
-            return index, iter(())
+            is_large = index.head.shards > MOST_COMPARED
+            comparison = Comparison(kind, index, may_list=False) if is_large else None
+            return Stored(index, (), None, comparison)
         raise
     is_small = is_whole = len(page) < PAGE
-    may_exist = not is_small or any(each.name == catalog_name(kind) for each in page)
+    names = {catalog_name(it) for it in (kind, kind.earlier()) if it}
+    may_exist = not is_small or any(each.name in names for each in page)
     if not may_exist or (index := _catalog(kind, folder)) is None:
-        return None, chain(page, rest)
-    if not is_small and kind.suffixes and index.head.shards <= MOST_COMPARED:
+        return Stored(None, chain(page, rest))
+    if not is_small and (kind.needs_listing or index.head.shards <= MOST_COMPARED):
         # Each shard may have a table and a companion.
-        page += islice(rest, 3 * MOST_COMPARED)
-        is_whole = len(page) < PAGE + 3 * MOST_COMPARED
+        page += islice(rest, None if kind.needs_listing else 3 * MOST_COMPARED)
+        is_whole = kind.needs_listing or len(page) < PAGE + 3 * MOST_COMPARED
     found = {each.name: each for each in page}
     kind.check_folder(folder, found)
-    removed, added = _difference(kind, index, page, is_whole)
-    difference = f"{folder.address(added)} is not in the index"
-    if removed:
-        difference = f"{folder.address(removed)} is in the index, but does not exist"
-    stale = index.stale(difference)
-    if removed and not is_small:
-        raise stale
-    if removed or (added and is_small):
-        _log.warning("%s. Until then, each process indexes the folder itself", stale)
-        return None, chain(page, rest)
-    if added and index.head.shards <= MOST_EXTENDED:
-        _log.warning("%s. Until then, each process indexes the added files itself", stale)
+    changed, removed, added = difference(kind, index, page, is_whole)
+    if is_small and changed:
+        raise index.stale(changed)
+    if is_small and removed:
+        return Stored(None, page, index.stale(removed))
+    if added and (is_whole or index.head.shards <= MOST_EXTENDED):
+        _log.warning("%s. Until then, each process indexes the new files", index.stale(added))
+        if is_small:
+            return Stored(None, page)
         found = {each.name: each for each in chain(page, rest)}
         shards = shards_of_folder(kind, folder, found).values()
         extended = _from_entries(kind, folder, shards, found, index)
         extended.extends = index
-        return extended, iter(found.values())
-    if added:
-        _log.warning("%s. Until then, added files are not read", stale)
-    # In a part of a listing, a file may lack what would explain it.
-    if kind.suffixes and is_whole:
+        return Stored(extended, found.values())
+    stale = index.stale(fault) if (fault := changed or removed or added) else None
+    if not is_whole:
+        # In a part of a listing, a file may lack what would explain it.
+        return Stored(index, (), stale, Comparison(kind, index, may_list=True))
+    if kind.suffixes:
         check_files(kind, folder, found, kind.shards(found))
-    return index, chain(page, rest)
+    return Stored(index, page, stale)
 
 
-def _folder_index(kind: Kind, folder: Folder, use_stored: bool) -> Index:
-    index, listing = stored_index(kind, folder, use_stored=use_stored)
-    index = index if index is not None else index_in_memory(kind, folder, listing)
-    index.use_stored = use_stored
+def guarded_index(kind: Kind, folder: Folder, stored: Stored, use_stored: bool) -> Index:
+    """The index of a whole folder."""
+    index, found = stored.index, {each.name: each for each in stored.listing}
+    if index is None:
+        shards = indexed(kind, folder, found.values(), is_kept=False)
+        index = Index(kind, folder, *in_memory(kind, folder, shards))
+    refusal = stored.stale or survey_of(index).refusal(folder) or passed_over(kind, folder, found)
+    index.use_stored, index.guard = use_stored, guard_of(kind, folder, refusal, stored.comparison)
     return index
 
 
+def guard_of(
+    kind: Kind, folder: Folder, refusal: str | ValueError, comparison: Comparison | None = None
+) -> Guard | None:
+    if not (refusal or comparison):
+        return None
+    error = ValueError(refusal) if isinstance(refusal, str) and refusal else refusal or None
+    assert not isinstance(error, str)
+    return Guard(f"{kind.name} {folder.address('')}", error, comparison)
+
+
+def survey_of(index: Index) -> Survey:
+    names = index.head.facts.get("telling")
+    if names is None and index.head.shards <= MOST_COMPARED:
+        names = (entry.name for entry in index.entries())
+    elif names is None:
+        places = run(index.locate([0, *spread(len(index), SURVEYED), -1]))
+        names = (entry.name for entry, _ in places)
+    return Survey(index.kind, names)
+
+
+def _folder_index(kind: Kind, folder: Folder, use_stored: bool) -> Index:
+    stored = stored_index(kind, folder, use_stored=use_stored)
+    return guarded_index(kind, folder, stored, use_stored)
+
+
 def _selected_index(kind: Kind, origin: Origin, named: Sequence[str], use_stored: bool) -> Index:
-    folder, shards, found = select(kind, origin, named)
+    folder, shards, found, refusal = select(kind, origin, named)
     stored = _catalog(kind, folder) if use_stored else None
     is_cheap = stored is not None and stored.head.shards <= max(MOST_EXTENDED, 100 * len(shards))
     index = _from_entries(kind, folder, shards, found, stored if is_cheap else None)
-    index.named, index.use_stored = named, use_stored
+    index.named, index.use_stored, index.guard = named, use_stored, guard_of(kind, folder, refusal)
     return index
 
 
@@ -213,58 +258,7 @@ def _from_entries(
 
 
 def _catalog(kind: Kind, folder: Folder) -> Index | None:
-    return read_catalog(kind, folder, catalog_name(kind))
-
-
-def _difference(kind: Kind, index: Index, page: list[Listed], is_whole: bool) -> tuple[str, str]:
-    """A shard that was removed, or else one that was added. One that was replaced is an error."""
-    folder = index.folder
-    found = {each.name: each for each in page}
-    shards = kind.shards(found) if is_whole else _shards_of_part(kind, index, found)
-    entries = run(index.first_entries(len(shards) + 1))
-    removed = []
-    for entry in entries:
-        if (shard := shards.pop(entry.name, None)) is None:
-            removed += [entry.name] if is_whole or entry.name < page[-1].name else []
-            continue
-        name = kind.companion(entry.name) or ""
-        companion = found[name].etag if name in found else "" if is_whole else entry.companion
-        if (shard.etag, shard.size) != (entry.etag, entry.size):
-            raise index.stale(f"{folder.address(entry.name)} has changed since it was indexed")
-        if companion != entry.companion:
-            raise index.stale(f"{folder.address(name)} has changed since {entry.name} was indexed")
-    if removed:
-        return removed[0], ""
-    return "", next(iter(shards), "") or ("" if is_whole else _after_last(kind, index, found))
-
-
-def _shards_of_part(kind: Kind, index: Index, found: dict[str, Listed]) -> dict[str, Listed]:
-    """Which files count can depend on what else the folder has. Its last shard stands for that."""
-    last = Listed(index.head.last, "", 1)
-    shards = kind.shards({last.name: last} | found)
-    return {name: each for name, each in shards.items() if name in found}
-
-
-def _after_last(kind: Kind, index: Index, first: dict[str, Listed]) -> str:
-    """A shard that follows the last indexed one."""
-    (origin, prefix), after, most = index.folder, index.head.last, AFTER_LAST
-    while True:
-        page = origin.client.call(
-            "list_objects_v2",
-            Bucket=origin.bucket,
-            Prefix=prefix,
-            StartAfter=prefix + after,
-            MaxKeys=most,
-        )
-        found = {each.name: each for each in listed(index.folder, page.get("Contents", ()))}
-        if added := [it for it in _shards_of_part(kind, index, first | found) if it in found]:
-            return added[0]
-        if not page.get("IsTruncated") or not found:
-            return ""
-        after = max(found)
-        parent, slash, name = after.rpartition("/")
-        if name.startswith("_") and name.endswith(SUFFIX):
-            # There may be a table for each shard.
-            after = f"{parent}{slash}_\U0010ffff"
-        else:
-            most = PAGE
+    for each in filter(None, (kind, kind.earlier())):
+        if (index := read_catalog(each, folder, catalog_name(each))) is not None:
+            return index
+    return None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Iterable
 from itertools import islice
 
 from strongroom.index.kind import SUFFIX, Folder, Kind, Listed, is_hidden
@@ -19,10 +18,6 @@ NOTES = re.compile(
     re.IGNORECASE,
 )
 """What people and programs put beside data of any kind."""
-TRAINING = re.compile(r"(?<![a-z])train(ing)?(set)?(?![a-z])", re.IGNORECASE)
-HELD_OUT = re.compile(
-    r"(?<![a-z])(test(ing)?|val(id|idation)?|dev|eval(uation)?)(set)?(?![a-z])", re.IGNORECASE
-)
 MOST_NAMED = 20
 
 _log = logging.getLogger(__name__)
@@ -31,10 +26,8 @@ _log = logging.getLogger(__name__)
 def check_files(
     kind: Kind, folder: Folder, found: dict[str, Listed], shards: dict[str, Listed]
 ) -> None:
-    """Refuses or names the files whose samples would be missing, or would be read by mistake."""
+    """Refuses the compressed files of this kind, and names the files of other formats."""
     refuse_compressed(kind, folder, found)
-    if hidden := next(filter(is_hidden, shards), None):
-        _log.warning("%s is read, although it is hidden", folder.address(hidden))
     known = {*shards, *map(kind.companion, shards), INDEX}
     others = [
         each
@@ -46,7 +39,15 @@ def check_files(
         names = ", ".join(folder.address(each.name) for each in others[:MOST_NAMED])
         text = "only %s are read. Left out: %d other files, such as %s"
         _log.warning(text, kind.description, len(others), names)
-    _warn_of_splits(folder, shards)
+
+
+def passed_over(kind: Kind, folder: Folder, found: dict[str, Listed]) -> str:
+    """A refusal, if a file that may have further samples would be left out."""
+    name = kind.passed_over(found)
+    return name and (
+        f"{folder.address(name)} may have samples, and would be left out because the files beside "
+        "it have another ending. Name the files by a pattern with their endings, or move it"
+    )
 
 
 def refuse_compressed(kind: Kind, folder: Folder, found: dict[str, Listed]) -> None:
@@ -66,36 +67,6 @@ def refuse_compressed(kind: Kind, folder: Folder, found: dict[str, Listed]) -> N
 def is_data(name: str) -> bool:
     """Of a file that is a sample as a whole. Such a file may be a text in Markdown."""
     return not (is_hidden(name) or NOTES.fullmatch(name.rpartition("/")[2].removesuffix(".md")))
-
-
-def check_objects(folder: Folder, keys: Iterable[str], *, is_prefix: bool) -> None:
-    """Names what `Objects` reads although other sources would not."""
-    origin, start = folder
-    parent = start.rfind("/") + 1
-    may_have_siblings = is_prefix and parent < len(start)
-    is_folder, sibling, note = False, "", ""
-    for key in keys:
-        is_inside = may_have_siblings and key.startswith("/", len(start))
-        is_folder |= is_inside
-        sibling = sibling or ("" if is_inside else key)
-        note = note or ("" if is_data(key[len(start) if is_inside else parent :]) else key)
-    text = "%s is read as a sample, although it %s. To leave such files out, pass data_only=True"
-    if is_folder and sibling:
-        _log.warning(text, origin.address(sibling), f"is outside the folder {start}/")
-    if note:
-        _log.warning(text, origin.address(note), "does not look like data")
-
-
-def _warn_of_splits(folder: Folder, shards: dict[str, Listed]) -> None:
-    held = next(
-        (name for name in shards if HELD_OUT.search(name) and not TRAINING.search(name)), ""
-    )
-    training = next(filter(TRAINING.search, shards), "") if held else ""
-    if match := TRAINING.search(training):
-        start = training[: match.end()]
-        pattern = start + ("/" if training[match.end() :].startswith("/") else "*")
-        text = "%s is read together with %s. To train without it, name the files, such as %r"
-        _log.warning(text, folder.address(held), training, folder.prefix + pattern)
 
 
 def _is_note(kind: Kind, name: str) -> bool:

@@ -28,6 +28,8 @@ TOKEN = re.compile(
 )
 CLASSES = {"digit": "0-9", "lower": "a-z", "upper": "A-Z", "alpha": "a-zA-Z", "alnum": "a-zA-Z0-9"}
 CLASSES |= {"xdigit": "0-9a-fA-F", "space": r"\s", "blank": r" \t", "punct": r"!-/:-@\[-`{-~"}
+JOINED_STARS = re.compile(r"[^/{,]\*\*|\*\*[^/,}]")
+ENDING = re.compile(r"[a-zA-Z][\w.]*")
 NO_FIRST_DOT = r"(?!(?<![^/])\.)"
 FOLDERS = r"(?:(?!\.)[^/]*/)*"
 
@@ -42,8 +44,8 @@ class Word(NamedTuple):
     """A pattern after its braces were expanded. Ranges of numbers stay: they may be long."""
 
     text: str
-    choices: tuple[str, ...]
-    """What it has taken from the braces."""
+    needed: tuple[str, ...]
+    """What it has taken from the braces, except endings: `*.{jpg,png}` needs no file of each."""
     expression: re.Pattern[str]
     ranges: list[range]
     """One for each group of the expression."""
@@ -62,10 +64,16 @@ def start_of(pattern: str, *, is_earlier: bool = False) -> str:
 
 
 def matching(
-    pattern: str, keys: Iterable[str], address: str, *, is_earlier: bool = False
+    pattern: str,
+    keys: Iterable[str],
+    address: str,
+    refusals: list[str],
+    *,
+    is_earlier: bool = False,
 ) -> Iterator[tuple[str, list[Word]]]:
     """The selected keys, each with the words that match it. A key has no words if the rules of
-    release 0.4 have selected it. `address` names the pattern in warnings.
+    release 0.4 have selected it. After the last key, `refusals` says which files are missing.
+    `address` names the pattern in messages.
     """
     earlier = _EarlierPattern(pattern)
     if is_earlier:
@@ -75,14 +83,12 @@ def matching(
         words = [_word(*each) for each in _expanded(pattern)]
     except re.error as error:
         raise ValueError(f"{pattern!r} is no pattern: {error.msg}") from None
-    used: dict[range | None, set[int | str]] = defaultdict(set)
+    used: dict[tuple[str, ...], set[tuple[int, ...]]] = defaultdict(set)
     dropped = []
     for key in keys:
         found = [(word, match) for word in words if (match := word.expression.fullmatch(key))]
         for word, match in found:
-            used[None].update(word.choices)
-            for numbers, number in zip(word.ranges, match.groups(), strict=True):
-                used[numbers].add(int(number))
+            used[word.needed].add(tuple(map(int, match.groups())))
         if found:
             yield key, [word for word, _ in found]
         elif earlier.matches(key) and "/." not in "/" + key[len(start_of(pattern)) :]:
@@ -90,17 +96,36 @@ def matching(
     if dropped and not used:
         _log.warning("%s matches no file in a shell. It selects as in release 0.4", address)
         yield from ((key, []) for key in dropped)
+    elif dropped and JOINED_STARS.search(pattern):
+        refusals.append(
+            f"{address} would leave out {dropped[0]}, because only **/ crosses folders. Write **/* "
+            "for all folders, or * for one"
+        )
     elif dropped:
         text = "%s selects as a shell does. Release 0.4 also took %d other files, such as %s"
         _log.warning(text, address, len(dropped), dropped[0])
-    if used and (unused := next(_unused(words, used), None)) is not None:
-        _log.warning("%s matches no file with %s", address, unused)
+    if used and (unused := next(_unused(words, used), None)):
+        refusals.append(
+            f"{address} matches no file with {' and '.join(map(str, unused))}. Upload the missing "
+            "files, or name only those that exist"
+        )
 
 
-def _unused(words: list[Word], used: dict[range | None, set[int | str]]) -> Iterator[int | str]:
+def _unused(
+    words: list[Word], used: dict[tuple[str, ...], set[tuple[int, ...]]]
+) -> Iterator[tuple[int | str, ...]]:
+    """The combinations of choices and numbers without a file."""
     for word in words:
-        yield from (choice for choice in word.choices if choice not in used[None])
-        yield from (it for numbers in word.ranges for it in numbers if it not in used[numbers])
+        for numbers in _combinations(word.ranges):
+            if numbers not in used[word.needed]:
+                yield *word.needed, *numbers
+
+
+def _combinations(ranges: list[range]) -> Iterator[tuple[int, ...]]:
+    """`itertools.product` would first make a list of each range."""
+    if not ranges:
+        return iter([()])
+    return ((first, *rest) for first in ranges[0] for rest in _combinations(ranges[1:]))
 
 
 def _expanded(text: str, choices: tuple[str, ...] = ()) -> Iterator[tuple[str, tuple[str, ...]]]:
@@ -154,7 +179,13 @@ def _word(text: str, choices: tuple[str, ...]) -> Word:
             expression += NO_FIRST_DOT + _brackets(token[1:-1])
         else:
             expression += re.escape(token[-1])
-    return Word(text, choices, re.compile(expression), ranges)
+    needed = tuple(it for it in choices if not _is_ending(text, it))
+    return Word(text, needed, re.compile(expression), ranges)
+
+
+def _is_ending(text: str, choice: str) -> bool:
+    ending = choice.removeprefix(".")
+    return not choice or (bool(ENDING.fullmatch(ending)) and text.endswith("." + ending))
 
 
 def _numbers(first: int, last: int, width: int) -> str:

@@ -22,6 +22,8 @@ T = TypeVar("T")
 def earlier_index(index: Index, shards: int, word: str) -> Index | None:
     if (index.head.shards, index.word) == (shards, word):
         return index
+    if index.extends and (index.extends.head.shards, index.extends.word) == (shards, word):
+        return index.extends
     if shards >= index.head.shards:
         return None
     kept = read_catalog(index.kind, index.folder, kept_name(index.kind, word))

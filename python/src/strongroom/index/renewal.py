@@ -47,6 +47,10 @@ def renew_index(kind: Kind, folder: Folder) -> Head:
     return head
 
 
+def has_catalog(kind: Kind, folder: Folder) -> bool:
+    return any(_catalogs(kind, folder))
+
+
 class _Containment:
     """Finds out whether the sorted entries that it is shown have all those of an index."""
 

@@ -11,19 +11,32 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 from os.path import commonprefix
+from typing import NamedTuple
 
 from botocore.exceptions import ClientError
 
 from strongroom.index.build import listed
 from strongroom.index.kind import SUFFIX, Folder, Kind, Listed, is_hidden, table_name
-from strongroom.index.other_files import check_files
+from strongroom.index.other_files import check_files, passed_over
 from strongroom.index.patterns import WILDCARD, EarlierNames, Word, matching, start_of
+from strongroom.index.survey import Survey, names_held_out
 from strongroom.outage import error_code, status
 from strongroom.reads import Origin
 
 LISTED_FROM = 8
 """With so many named files in a folder, one listing of it is cheaper than one for each file."""
 FIRST_PAGE = 1000
+
+
+class Selection(NamedTuple):
+    folder: Folder
+    """The common one."""
+    shards: list[Listed]
+    """In the order of their keys."""
+    found: dict[str, Listed]
+    """With the files beside them."""
+    refusal: str
+    """Why a new run must not read them, if there is a reason."""
 
 
 def is_pattern(origin: Origin, prefix: str) -> bool:
@@ -39,10 +52,7 @@ def is_pattern(origin: Origin, prefix: str) -> bool:
     return first is None
 
 
-def select(
-    kind: Kind, origin: Origin, wanted: Sequence[str]
-) -> tuple[Folder, list[Listed], dict[str, Listed]]:
-    """Their common folder, the shards in the order of their keys, and the files beside them."""
+def select(kind: Kind, origin: Origin, wanted: Sequence[str]) -> Selection:
     keys = [each.removeprefix(origin.address("")) for each in wanted]
     if not keys:
         raise ValueError("the list of files is empty")
@@ -56,16 +66,19 @@ def select(
         by_parent[start[: start.rfind("/") + 1]].append(name)
     found: dict[str, Listed] = {}
     chosen: dict[str, Listed] = {}
+    refusals: list[str] = []
     for parent, own in by_parent.items():
         near = {each.name: each for each in _near(kind, folder, parent, own)}
         found |= near
         for name in own:
-            chosen |= _matching(kind, folder, name, near, is_earlier)
+            chosen |= _matching(kind, folder, name, near, refusals, is_earlier)
         if any(name not in near for name in own):
             below = Folder(origin, folder.prefix + parent)
             inside = (each._replace(name=each.name[len(parent) :]) for each in near.values())
             kind.check_folder(below, {each.name: each for each in inside})
-    return folder, [chosen[name] for name in sorted(chosen)], found
+    return Selection(
+        folder, [chosen[it] for it in sorted(chosen)], found, min(refusals, default="")
+    )
 
 
 def files_of_shard(kind: Kind, folder: Folder, name: str) -> list[Listed]:
@@ -118,7 +131,12 @@ def _near(kind: Kind, folder: Folder, parent: str, names: list[str]) -> Iterable
 
 
 def _matching(
-    kind: Kind, folder: Folder, name: str, near: dict[str, Listed], is_earlier: bool
+    kind: Kind,
+    folder: Folder,
+    name: str,
+    near: dict[str, Listed],
+    refusals: list[str],
+    is_earlier: bool,
 ) -> dict[str, Listed]:
     if name in near:
         if not kind.has_suffix(name):
@@ -129,7 +147,7 @@ def _matching(
     if not WILDCARD.search(name):
         raise FileNotFoundError(f"{folder.address(name)} is named, and is no file")
     keys = (key for key in near if not key.endswith(SUFFIX))
-    words = dict(matching(name, keys, folder.address(name), is_earlier=is_earlier))
+    words = dict(matching(name, keys, folder.address(name), refusals, is_earlier=is_earlier))
     found = {key: near[key] for key in words}
     # Without an ending, a pattern means the files that the kind would take from a folder.
     shards = kind.shards(found)
@@ -141,6 +159,11 @@ def _matching(
     if not shards:
         raise FileNotFoundError(f"{folder.address(name)} matches no {kind.description}")
     check_files(kind, folder, found, shards)
+    survey = Survey(kind, (it for it in shards if not any(is_hidden(w.text) for w in words[it])))
+    reasons = [survey.refusal(folder, allows_splits=names_held_out(name))]
+    if kind.passed_over(found) not in shards:
+        reasons.append(passed_over(kind, folder, found))
+    refusals += filter(None, reasons)
     return shards
 
 

@@ -6,8 +6,9 @@ import copy
 from collections.abc import Iterable, Iterator
 from typing import Any, TypeVar
 
+from strongroom.guard import Guard, after_reopening
 from strongroom.index.lookup import Index
-from strongroom.index.opening import index_by_earlier_rules, reopen_index
+from strongroom.index.opening import index_by_earlier_rules, reopen_index, survey_of
 from strongroom.index.patterns import start_of
 from strongroom.index.pins import added_units, earlier_index, marks_of
 from strongroom.part import Part, Ranges
@@ -26,6 +27,10 @@ class IndexedSource(Source[S]):
 
     def __len__(self) -> int:
         return len(self._index)
+
+    @property
+    def _guard(self) -> Guard | None:
+        return self._index.guard
 
     def versions(self) -> dict[str, str]:
         return self._index.folder.origin.version()
@@ -58,18 +63,24 @@ class IndexedSource(Source[S]):
 
     def _among(self, index: Index, shards: int, word: str, order: str) -> IndexedSource[S] | None:
         found = earlier_index(index, shards, word)
+        if found is not None and found is not self._index:
+            found.guard = None
         source = None if found is None else self._with_index(found)
         return source if source and short_digest(source._order_identity()) == order else None
 
     def _as_earlier(self) -> IndexedSource[S] | None:
         if (index := index_by_earlier_rules(self._index)) is None:
             return None
+        index.guard = None
         earlier = self._with_index(index)
         earlier._is_earlier = True
         return earlier
 
     def reopened(self) -> IndexedSource[S] | None:
-        return self._with_index(reopen_index(self._index))
+        old, new = self._index, reopen_index(self._index)
+        had_reason = self._is_earlier or bool(survey_of(old).refusal(old.folder))
+        new.guard = after_reopening(old.guard, new.guard, had_reason=had_reason)
+        return self._with_index(new)
 
     def files(self) -> Iterator[tuple[str, int]]:
         """In a list, each key or pattern names a folder of its own, so that no other one counts."""

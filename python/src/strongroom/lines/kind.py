@@ -59,6 +59,9 @@ class LineKind(Kind):
     def shards(self, found: dict[str, Listed]) -> dict[str, Listed]:
         return names.chosen(super().shards(found))
 
+    def passed_over(self, found: dict[str, Listed]) -> str:
+        return names.passed_over(super().shards(found))
+
     def is_known(self, name: str) -> bool:
         return names.is_known_description(name)
 

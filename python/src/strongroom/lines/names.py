@@ -1,7 +1,7 @@
 """Which files of a folder have lines, as far as names and sizes tell. This module does no I/O.
 
 `.json` is also the name of all that tools write about a folder. So such a file is read only where
-nothing speaks against it. A file that is left out on a guess is not known, and a warning names it.
+nothing speaks against it. A file that looks like further data is not left out on a guess.
 """
 
 from __future__ import annotations
@@ -57,6 +57,16 @@ def chosen(candidates: dict[str, Listed]) -> dict[str, Listed]:
     return {name: each for name, each in candidates.items() if name in read}
 
 
+def passed_over(candidates: dict[str, Listed]) -> str:
+    """A file that is not chosen, and is neither a note nor another form of a chosen file."""
+    read = {_stem(name) for name in chosen(candidates)}
+    for name, each in candidates.items():
+        is_note = not (is_numbered(name) or is_compressed(name) or each.size > MOST_NOTE_BYTES)
+        if each.size and not is_note and _stem(name) not in read:
+            return name
+    return ""
+
+
 def _without_notes(files: dict[str, Listed]) -> list[str]:
     """Beside numbered or compressed parts, a small file that is neither is a note about them."""
     parts = {_decompressed(name) for name in files if is_numbered(name) or is_compressed(name)}
@@ -69,6 +79,10 @@ def _without_notes(files: dict[str, Listed]) -> list[str]:
 
 def _decompressed(name: str) -> str:
     return name.rpartition(".")[0] if is_compressed(name) else name
+
+
+def _stem(name: str) -> str:
+    return _decompressed(name).rpartition(".")[0]
 
 
 def _file(name: str) -> str:

@@ -43,6 +43,7 @@ class MdsKind(Kind):
     name = "mds"
     suffixes = (".mds", *(f".mds.{each}" for each in COMPRESSIONS))
     description = f"MDS shards that an {DESCRIPTION} lists"
+    needs_listing = True
 
     def __init__(self) -> None:
         self._layouts: dict[str, int] = {}

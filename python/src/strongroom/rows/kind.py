@@ -43,6 +43,10 @@ class RowKind(Kind):
         shards = super().shards(found)
         return {name: each for name, each in shards.items() if not is_arrow(name)} or shards
 
+    def passed_over(self, found: dict[str, Listed]) -> str:
+        read = {name.rpartition(".")[0] for name in self.shards(found)}
+        return next((it for it in super().shards(found) if it.rpartition(".")[0] not in read), "")
+
     def check_folder(self, folder: Folder, found: dict[str, Listed]) -> None:
         shards = self.shards(found)
         described.refuse_tables(folder, shards, found, ["", max(found, default="")])

@@ -85,8 +85,10 @@ class SavedRun:
             raise ChangedDataError(f"the version was removed and named again: {replaced}")
         found: tuple[Samples[Any] | None, Place] | None
         if self._record is None:
-            ways = (given, course.as_indexed(given))
+            ways = course.earlier_forms(given)
             found = next((it for it in ways if has_samples(self._identity, it)), None), self.place
+            for guard in () if found[0] is None else course.guards_of(given):
+                guard.resume(compares=False)
         elif knows_place:
             found = course.resumed(given, self._record, self.order.shuffling_seed, self.place)
         else:
