@@ -10,11 +10,14 @@ from typing import Any
 import pytest
 import torch
 import transformers
-from counting import numbers, order
+from counting import Numbers, numbers, order
 from fake import Store
 from test_hugging_face import Model, as_input, fresh_accelerate  # noqa: F401
 
+from strongroom.errors import DamagedCheckpointError
 from strongroom.huggingface import Trainer, from_pretrained, save_pretrained
+from strongroom.huggingface.folder import MANIFEST
+from strongroom.torch import MapDataset
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
@@ -92,7 +95,6 @@ def test_all_that_trainer_writes_goes_to_the_store(store: Store) -> None:
     for folder in (own, Path(own).absolute(), "strongroom://other/a"):
         with pytest.raises(ValueError, match="unencrypted local folder"):
             transformers.GPT2Config().save_pretrained(folder)
-    Path("strongroom:").rmdir()
 
 
 def test_a_model_replaces_one_with_other_shards() -> None:
@@ -126,3 +128,137 @@ def test_a_best_checkpoint_of_another_run_outlives_sigterm() -> None:
     resumed = trainer("b", **options)
     resumed.train(True)
     assert resumed.model.weight == first.model.weight
+
+
+class Noisy(torch.nn.Linear):
+    """Each step makes the evaluation worse. Both draw random numbers."""
+
+    def forward(self, x: torch.Tensor, labels: torch.Tensor) -> Any:  # type: ignore[override]
+        return {"loss": (super().forward(x) + torch.rand(1) - labels).square().mean()}
+
+
+class Epochs(transformers.TrainerCallback):
+    def __init__(self, signal_at: int) -> None:
+        self.signal_at = signal_at
+        self.ended: list[int] = []
+
+    def on_step_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
+        if state.global_step == self.signal_at:
+            signal.raise_signal(signal.SIGTERM)
+
+    def on_epoch_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
+        self.ended.append(state.global_step)
+
+
+@pytest.mark.parametrize(
+    ("options", "patience"),
+    [
+        ({"save_strategy": "epoch", "load_best_model_at_end": True, "save_total_limit": 1}, 9),
+        ({"save_strategy": "epoch", "restore_callback_states_from_checkpoint": True}, 1),
+        ({"save_steps": 2}, 9),
+    ],
+)
+@pytest.mark.parametrize("signal_at", [2, 4])
+def test_sigterm_in_the_last_step_of_an_epoch_loses_no_evaluation(
+    options: dict[str, Any], patience: int, signal_at: int
+) -> None:
+    """The stopped run saves without waiting for that evaluation."""
+
+    def noisy(run: str, epochs: Epochs) -> Trainer:
+        torch.manual_seed(0)
+        arguments = transformers.TrainingArguments(
+            f"s3://runs/{run}",
+            per_device_train_batch_size=2,
+            learning_rate=1.0,
+            eval_strategy="epoch",
+            logging_strategy="epoch",
+            metric_for_best_model="loss",
+            use_cpu=True,
+            **options,
+        )
+        train, held_out = ([{"x": [1.0], "labels": [y]}] * 4 for y in (9.0, -9.0))
+        callbacks = [epochs, transformers.EarlyStoppingCallback(patience)]
+        return Trainer(Noisy(1, 1), arguments, None, train, held_out, callbacks=callbacks)
+
+    def result(run: Trainer) -> Any:
+        losses = [(it["step"], it.get("loss"), it.get("eval_loss")) for it in run.state.log_history]
+        return losses, Path(run.state.best_model_checkpoint or "").name, run.model.weight.item()
+
+    calm, broken = Epochs(0), Epochs(signal_at)
+    (whole := noisy("a", calm)).train(True)
+    with pytest.raises(SystemExit, match="143"):
+        noisy("b", broken).train(True)
+    assert signal_at not in broken.ended
+    (resumed := noisy("b", broken)).train(True)
+    assert broken.ended == calm.ended == [2, 4, 6][: patience + 1]
+    assert result(resumed) == result(whole)
+
+
+@pytest.mark.parametrize("lost", [["optimizer.pt"], ["trainer_state.json", MANIFEST]])
+@pytest.mark.parametrize("start", [True, None])
+def test_damaged_checkpoints_send_no_run_to_step_0(
+    store: Store, lost: list[str], start: bool | None
+) -> None:
+    trainer(save_total_limit=1).train()
+    for name in lost:
+        del store.objects[f"runs/a/checkpoint-8/{name}"]
+    before = dict(store.objects)
+    with pytest.raises(DamagedCheckpointError, match=f"checkpoint-8 lacks {lost[0]}"):
+        trainer(save_total_limit=1).train(start)
+    assert store.objects == before
+
+
+def test_the_limit_deletes_no_checkpoint_of_an_earlier_run(store: Store) -> None:
+    trainer(max_steps=4).train()
+    trainer("b", max_steps=6).train()
+    trainer(max_steps=10, save_total_limit=2).train("s3://runs/b/checkpoint-6")
+    assert steps(store) == {2, 4, 8, 10}
+    trainer(max_steps=14, save_total_limit=1).train(True)
+    assert steps(store) == {2, 4, 14}
+
+
+def test_the_limit_deletes_unfinished_saves_and_ancestors_that_record_no_line(store: Store) -> None:
+    trainer(max_steps=4).train()
+    state = json.loads(store.objects["runs/a/checkpoint-4/trainer_state.json"])
+    record = state["stateful_callbacks"].pop("strongroom.huggingface.Trainer")
+    assert record == {"run": "s3://runs/a", "line": [2, 4], "epoch_is_open": True, "shape": None}
+    del store.objects[f"runs/a/checkpoint-4/{MANIFEST}"]
+    store.put("runs", "a/checkpoint-4/trainer_state.json", json.dumps(state).encode())
+    store.put("runs", f"a/checkpoint-5/{MANIFEST}", b'{"files": {"trainer_state.json": null}}')
+    trainer(save_total_limit=2).train(True)
+    assert steps(store) == {6, 8}
+
+
+def test_a_save_replaces_no_checkpoint_of_a_run_beside_it(store: Store) -> None:
+    class Other(transformers.TrainerCallback):
+        def on_train_begin(self, *_: Any, **__: Any) -> None:
+            trainer(max_steps=4, save_steps=4).train()
+
+    run = trainer(save_total_limit=1)
+    run.add_callback(Other())
+    with pytest.raises(FileExistsError, match="checkpoint-4 belongs to another run"):
+        run.train()
+    assert steps(store) == {2, 4}
+
+
+def test_the_last_model_does_not_pass_for_a_lost_best_one(store: Store) -> None:
+    options: dict[str, Any] = {"eval_strategy": "steps", "eval_steps": 2}
+    trainer(max_steps=4, load_best_model_at_end=True, **options).train()
+    del store.objects["runs/a/checkpoint-2/model.safetensors"]
+    with pytest.raises(FileNotFoundError, match="best checkpoint s3://runs/a/checkpoint-2"):
+        trainer(load_best_model_at_end=True, **options).train(True)
+    assert trainer(**options).train(True).global_step == 8
+
+
+@pytest.mark.parametrize(("length", "batch_size"), [(24, 4), (23, 2)])
+def test_a_map_dataset_resumes_only_with_the_same_steps(length: int, batch_size: int) -> None:
+    def train(length: int, batch_size: int, **options: Any) -> Any:
+        run = trainer(per_device_train_batch_size=batch_size, **options)
+        run.train_dataset = MapDataset(Numbers(length), as_input)
+        return run.train(True).global_step
+
+    assert train(23, 4, max_steps=2) == 2
+    with pytest.raises(ValueError, match="would repeat or skip samples"):
+        train(length, batch_size)
+    assert train(23, 4, max_steps=4) == 4
+    assert train(length, batch_size, ignore_data_skip=True) == 8

@@ -1,41 +1,47 @@
 """Hugging Face's `Trainer` with its output in the store.
 
 `Trainer` writes and reads its own files, in a folder in memory. Ranks share no file system: each
-uploads what it has written. No stored checkpoint is ahead of the run, so the newest checkpoint is
-the one with the highest step.
+uploads what it has written.
+
+An evaluation may take longer than a scheduler waits after SIGTERM. So a run that is stopped in an
+epoch's last step saves at once, and the run that resumes ends that epoch.
 """
 
 from __future__ import annotations
 
 import json
 import logging
-import re
 import signal
-import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
-from functools import cache
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
 import torch
 import transformers
 from accelerate.utils import gather_object
-from botocore.exceptions import ClientError
+from transformers.integrations import TensorBoardCallback
+from transformers.integrations.integration_utils import default_logdir
 
 from strongroom.checkpoint.location import Location, locate
 from strongroom.client import default_client
-from strongroom.huggingface.folder import CHECKPOINT, Alone, Ranks, StoredFolder, save
+from strongroom.errors import DamagedCheckpointError
+from strongroom.huggingface.folder import Alone, Ranks, StoredFolder, save
+from strongroom.huggingface.logs import Logs, refuse_local_folders
 from strongroom.huggingface.preemption import on_sigterm, shield_workers
 from strongroom.huggingface.pretrained import download_model
+from strongroom.huggingface.run_folder import STATE, RunFolder, is_complete
 from strongroom.huggingface.scratch import scratch_folder
-from strongroom.torch import DataLoader, StreamingDataset
+from strongroom.torch import DataLoader, MapDataset, StreamingDataset
 
 T = TypeVar("T")
-STATE = "trainer_state.json"
+KEY = "strongroom.huggingface.Trainer"
+"""Of a checkpoint's record, in `stateful_callbacks` of `trainer_state.json`."""
 REFUSED = {
     "push_to_hub": "it needs a local folder",
     "enable_jit_checkpoint": "this Trainer saves at SIGTERM without it",
+    "sync_ref_model": "no checkpoint has the reference model, so a resume would reset it",
 }
 
 _log = logging.getLogger(__name__)
@@ -57,53 +63,77 @@ class Trainer(transformers.Trainer):
     _local_run: Path | None = None
     """Stands for `output_dir` while a checkpoint is written."""
     _saved_step = 0
-    _best_at_resume: str | None = None
     _is_preempted = False
+    _epoch_is_open = False
+    """The epoch of the last step has not had its `on_epoch_end`, with its evaluation."""
+    _random_state: str | None = None
+    """The folder that has the random state, if that has changed since the checkpoint."""
 
-    def __init__(self, model: Any = None, args: Any = None, *more: Any, **options: Any) -> None:
+    def __init__(self, *more: Any, **options: Any) -> None:
+        # The subclasses of TRL have `args` at different positions.
+        given = (*more, *options.values())
+        args = next((it for it in given if isinstance(it, transformers.TrainingArguments)), None)
         if args is None:
             raise ValueError("pass TrainingArguments with an output_dir such as s3://BUCKET/RUN")
-        locate(args.output_dir)  # Refuses what is no address.
-        _refuse_local_folders()
+        address, place = args.output_dir, locate(args.output_dir)
+        refuse_local_folders()
         for option, reason in REFUSED.items():
             if getattr(args, option, False):
                 raise ValueError(f"remove {option}=True: {reason}")
-        with scratch_folder() as local, _replaced(args, "output_dir", str(local)):
-            super().__init__(model, args, *more, **options)
         self._ranks, self._client = _Group(args.process_index), default_client()
+        self._run, self._log_files = RunFolder(self._client, place), Logs(self._client, place)
         self._downloads = ExitStack()
+        with _replaced(args, "output_dir", str(self._log_files.local)):
+            super().__init__(*more, **options)
+        # TRL may have made a copy of the arguments.
+        self.args.output_dir = address
 
     def train(
-        self, resume_from_checkpoint: Any = None, trial: Any = None, *more: Any, **options: Any
+        self,
+        resume_from_checkpoint: Any = None,
+        trial: Any = None,
+        ignore_keys_for_eval: Any = None,
+        **options: Any,
     ) -> Any:
         """With `resume_from_checkpoint=True`, a run without a checkpoint begins at step 0."""
         if trial is not None:
             raise ValueError("hyperparameter_search needs a local folder: use transformers.Trainer")
-        self._is_preempted, self._best_at_resume = False, None
-        start, newest = resume_from_checkpoint, self._ranks.first(self._newest)
-        if start is True:
-            start = newest and str(self._place(newest))
-            if self.is_world_process_zero():
-                _log.warning("%s: training begins at step %d", self.args.output_dir, newest)
-        with self._downloads, on_sigterm(lambda: setattr(self, "_is_preempted", True)):
-            if "://" in str(start):
-                start = self._download(locate(start))
-            self._saved_step = (
-                json.loads(Path(start, STATE).read_text())["global_step"] if start else 0
+        self._is_preempted, self._random_state = False, None
+        with on_sigterm(lambda: setattr(self, "_is_preempted", True)), ExitStack() as stack:
+            stack.enter_context(self._downloads)
+            stack.callback(self._upload_logs)
+            folder, best = self._begin(resume_from_checkpoint)
+            self._redirect_logs()
+            handler = self.callback_handler
+            begin = partial(
+                self._resume, handler.on_train_begin, folder, best, ignore_keys_for_eval
             )
-            if newest > self._saved_step:
-                raise FileExistsError(
-                    f"{self._place(newest)} is ahead of this run, and the next resume would take "
-                    "it. Pass resume_from_checkpoint=True, or use another output_dir"
-                )
-            return super().train(start or None, None, *more, **options)
+            stack.enter_context(_replaced(handler, "on_train_begin", begin))
+            for callback in handler.callbacks:
+                # TRL's callback saves a model below `output_dir`.
+                if any(kind.__name__ == "BEMACallback" for kind in type(callback).__mro__):
+                    end = partial(self._write_notes, callback.on_train_end)
+                    stack.enter_context(_replaced(callback, "on_train_end", end))
+            return super().train(folder, None, ignore_keys_for_eval, **options)
+
+    def log(self, *more: Any, **options: Any) -> None:
+        self._redirect_logs()
+        has_completions = getattr(self, "log_completions", False)
+        folder = str(self._log_files.local) if has_completions else self.args.output_dir
+        with _replaced(self.args, "output_dir", folder):
+            super().log(*more, **options)
+        if not self.is_in_train:
+            self._upload_logs()
+        elif self.is_world_process_zero():
+            self._log_files.upload_if_due()
 
     def get_train_dataloader(self) -> Any:
         if not isinstance(self.train_dataset, StreamingDataset):
             return super().get_train_dataloader()
         names = ("num_workers", "pin_memory", "persistent_workers", "prefetch_factor")
         options = {name: getattr(self.args, f"dataloader_{name}") for name in names}
-        return DataLoader(self.train_dataset, collate_fn=self.data_collator, **options)
+        collate = self.data_collator
+        return DataLoader(self.train_dataset, collate_fn=collate, **options)
 
     def evaluation_loop(self, dataloader: Any, *more: Any, **options: Any) -> Any:
         shield_workers(dataloader)
@@ -116,6 +146,8 @@ class Trainer(transformers.Trainer):
             return
         place = locate(address)
         with scratch_folder() as local:
+            if self.is_world_process_zero() and hasattr(self.model, "peft_config"):
+                self._download_notes(place, local, "README.md")
             super().save_model(str(local), _internal_call)
             # Only with DeepSpeed do other ranks write. Many programs call this on rank 0 alone.
             if self.is_deepspeed_enabled:
@@ -134,35 +166,136 @@ class Trainer(transformers.Trainer):
 
     def _write_notes(self, write: Callable[..., None], *more: Any, **options: Any) -> None:
         if self.is_world_process_zero():
-            run = StoredFolder(self._client, locate(self.args.output_dir))
-            with scratch_folder() as local, _replaced(self.args, "output_dir", str(local)):
-                run.download(local, run.files.keys() & {"all_results.json"})
-                write(*more, **options)
-                save(self._client, local, run.place, Alone())
+            run = locate(self.args.output_dir)
+            with scratch_folder() as scratch:
+                # A model card takes its title from the folder's name.
+                (local := scratch / (run.name or run.bucket)).mkdir()
+                self._download_notes(run, local, "all_results.json")
+                with _replaced(self.args, "output_dir", str(local)):
+                    write(*more, **options)
+                save(self._client, local, run, Alone())
 
-    def _init_training_state(self, *more: Any, **options: Any) -> Any:
-        progress = super()._init_training_state(*more, **options)
-        if self._best_at_resume:
-            self.state.best_model_checkpoint = self._best_at_resume
-        return progress
+    def _download_notes(self, place: Location, local: Path, name: str) -> None:
+        """The libraries add to this file if it exists. Somebody may have edited it."""
+        folder = StoredFolder(self._client, place)
+        with suppress(DamagedCheckpointError):
+            folder.download(local, folder.files.keys() & {name})
+
+    def _redirect_logs(self) -> None:
+        for callback in self.callback_handler.callbacks:
+            if isinstance(callback, TensorBoardCallback):
+                usual = str(self._log_files.local / default_logdir())
+                callback.logging_dir = self._log_files.local_for(callback.logging_dir or usual)
+
+    def _upload_logs(self) -> None:
+        if self.is_world_process_zero():
+            self._log_files.upload()
+
+    def _begin(self, wanted: Any) -> tuple[str | None, str | None]:
+        """Returns the local folder to resume from, and the best checkpoint so far."""
+        run = self._run = RunFolder(self._client, locate(self.args.output_dir))
+        newest = self._ranks.first(run.find_newest)
+        if wanted is True:
+            wanted = newest and run.checkpoint(newest)
+        start = folder = str(wanted) if wanted else None
+        if start and "://" in start:
+            folder = self._on_each_node(partial(self._download, locate(start)))
+        state = json.loads(Path(folder, STATE).read_text()) if folder else {}
+        step, record = state.get("global_step", 0), state.get("stateful_callbacks", {}).get(KEY, {})
+        self._ranks.first(lambda: run.begin(start, step, record))
+        self._check_shape(record.get("shape"))
+        self._saved_step, self._epoch_is_open = step, record.get("epoch_is_open", False)
+        if self.is_world_process_zero():
+            _log.warning("%s: training begins at step %d", run.place, step)
+        if not (start and (best := record.get("best") or state.get("best_model_checkpoint"))):
+            return folder, None
+        return folder, self._ranks.first(lambda: run.find_best(best, start, record))
+
+    def _download(self, place: Location, local: Path) -> None:
+        folder = StoredFolder(self._client, place)
+        if STATE not in folder.files:
+            raise FileNotFoundError(f"{place} is no complete checkpoint")
+        folder.download(local, folder.files)
+        # `Trainer` would report that it ignores a best checkpoint that is no local folder.
+        state = json.loads((local / STATE).read_text())
+        record = state.setdefault("stateful_callbacks", {}).setdefault(KEY, {})
+        record["best"] = state.pop("best_model_checkpoint", None)
+        (local / STATE).write_text(json.dumps(state))
+
+    def _shape(self) -> list[int] | None:
+        """From these, `Trainer` computes what to skip. A `StreamingDataset` has its own state."""
+        if not isinstance(self.train_dataset, MapDataset):
+            return None
+        return [len(self.train_dataset.samples), self.get_total_train_batch_size(self.args)]
+
+    def _check_shape(self, saved: list[int] | None) -> None:
+        now, args = self._shape(), self.args
+        if (
+            saved
+            and now
+            and saved != now
+            and not (args.ignore_data_skip or args.auto_find_batch_size)
+        ):
+            raise ValueError(
+                f"Trainer would repeat or skip samples: the MapDataset has {now[0]} samples in "
+                f"steps of {now[1]}, and had {saved[0]} in steps of {saved[1]} in the checkpoint. "
+                "Use the earlier files and numbers, or pass ignore_data_skip=True to begin an "
+                "epoch anew"
+            )
+
+    def _resume(
+        self, begin: Any, folder: str | None, best: str | None, ignored_keys: Any, *more: Any
+    ) -> Any:
+        """Stands for `on_train_begin` of the callbacks. Then it ends an epoch that is left over."""
+        self.state.best_model_checkpoint = best
+        self.control = begin(*more)
+        if self._epoch_is_open and self._ends_epoch():
+            self._epoch_is_open = False
+            self._load_rng_state(folder)
+            self.control = self.callback_handler.on_epoch_end(self.args, self.state, self.control)
+            self._maybe_log_save_evaluate(
+                self._tr_loss, None, self.model_wrapped, None, self.state.epoch, ignored_keys, None
+            )
+            self._random_state = str(self._downloads.enter_context(scratch_folder()))
+            self._save_rng_state(self._random_state)
+        return self.control
+
+    def _ends_epoch(self) -> bool:
+        return (
+            float(self.state.epoch).is_integer() or self.state.global_step >= self.state.max_steps
+        )
 
     def _run_epoch(self, **options: Any) -> None:
         shield_workers(options["train_dataloader"])
-        # `Trainer` would add a step to a run that resumes from its last step.
-        if self.state.global_step < self.state.max_steps:
+        # `Trainer` would add a step to a run that has ended.
+        if self.state.global_step >= self.state.max_steps or self.control.should_training_stop:
+            return
+        if self._random_state:
+            options["resume_from_checkpoint"] = self._random_state
+        handler, end = self.callback_handler, self.callback_handler.on_epoch_end
+
+        def end_epoch(*more: Any) -> Any:
+            self._epoch_is_open = False
+            return end(*more)
+
+        self._epoch_is_open = True
+        with _replaced(handler, "on_epoch_end", end_epoch):
             super()._run_epoch(**options)
 
     def _maybe_log_save_evaluate(self, *more: Any, **options: Any) -> None:
-        """Follows each step. The ranks may have got the signal in different steps."""
+        """Follows each step and each epoch. Ranks may have got the signal in different steps."""
         own = torch.tensor(int(self._is_preempted), device=self.args.device)
         stops = self.accelerator.reduce(own, "sum").item()
         # All ranks have loaded by now.
         self._downloads.close()
+        if stops and self.args.logging_strategy == "epoch" and self._ends_epoch():
+            # No checkpoint has the epoch's loss.
+            self.control.should_log = True
         super()._maybe_log_save_evaluate(*more, **options)
         if stops and self._saved_step != self.state.global_step:
             self._save_checkpoint(self.model_wrapped, None)
         if stops and not self.control.should_training_stop:
-            _log.warning("SIGTERM: stopping after %s", self._place(self._saved_step))
+            _log.warning("SIGTERM: stopping after %s", self._run.checkpoint(self._saved_step))
             # After a return, the program would save these weights as its final model.
             raise SystemExit(128 + signal.SIGTERM)
 
@@ -170,7 +303,10 @@ class Trainer(transformers.Trainer):
         return str(self._local_run or self.args.output_dir)
 
     def _save_checkpoint(self, model: Any, trial: Any) -> None:
-        state, place = self.state, self._place(self.state.global_step)
+        state, step = self.state, self.state.global_step
+        place, record = self._run.checkpoint(step), self._ranks.first(lambda: self._run.claim(step))
+        record |= {"epoch_is_open": self._epoch_is_open, "shape": self._shape()}
+        state.stateful_callbacks[KEY] = record
         with scratch_folder() as local, _replaced(self, "_local_run", local):
             (local / place.name).mkdir()
             super()._save_checkpoint(model, trial)
@@ -178,45 +314,35 @@ class Trainer(transformers.Trainer):
                 state.best_model_checkpoint = str(place)
                 state.save_to_json(str(local / place.name / STATE))
             save(self._client, local / place.name, place, self._ranks)
-        self._saved_step = state.global_step
-        self._ranks.first(self._rotate)
+        self._saved_step = step
+        if (limit := self.args.save_total_limit or 0) > 0:
+            self._ranks.first(lambda: self._run.rotate(step, state.best_model_checkpoint, limit))
+        self._ranks.first(self._upload_logs)
+
+    def _load_from_checkpoint(self, resume_from_checkpoint: str, model: Any = None) -> None:
+        super()._load_from_checkpoint(resume_from_checkpoint, model)
+        # With a further adapter, such as DPO's reference, `Trainer` loads all but the default one.
+        adapters = getattr(self.model, "peft_config", {})
+        has_default = Path(resume_from_checkpoint, "adapter_config.json").exists()
+        if has_default and len(adapters) > 1 and not self.is_fsdp_enabled:
+            is_active = "default" in self.model.active_adapters
+            self.model.load_adapter(resume_from_checkpoint, "default", is_trainable=is_active)
 
     def _load_best_model(self) -> None:
-        if "://" not in self.state.best_model_checkpoint:
+        best = self.state.best_model_checkpoint
+        if Path(best).is_dir():
             super()._load_best_model()
             return
-        local = self._on_each_node(lambda to: download_model(self.state.best_model_checkpoint, to))
+        if "://" not in best or not self._ranks.first(
+            lambda: is_complete(StoredFolder(self._client, locate(best)))
+        ):
+            raise FileNotFoundError(
+                f"the best checkpoint {best} is missing or damaged. Restore it, or resume with "
+                "load_best_model_at_end=False to get the last model"
+            )
+        local = self._on_each_node(lambda to: download_model(best, to))
         with _replaced(self.state, "best_model_checkpoint", local):
             self._ranks.each(super()._load_best_model)
-
-    def _download(self, place: Location) -> str:
-        def download(local: Path) -> None:
-            folder = StoredFolder(self._client, place)
-            if STATE not in folder.files:
-                raise FileNotFoundError(f"{place} is no complete checkpoint")
-            folder.download(local, folder.files)
-            # `Trainer` forgets a best checkpoint that is no local folder.
-            state = json.loads((local / STATE).read_text())
-            if best := state.get("best_model_checkpoint"):
-                self._best_at_resume = self._find_best(best, place.parent)
-                if self._best_at_resume:
-                    (local / STATE).write_text(json.dumps(state | {"best_model_checkpoint": None}))
-
-        local = self._on_each_node(download)
-        self._best_at_resume = self._ranks.first(lambda: self._best_at_resume)
-        return local
-
-    def _find_best(self, recorded: str, run: Location) -> str | None:
-        """The run may have been copied, or may have begun with another run's checkpoint."""
-        beside = run / Path(recorded).name
-        if _is_complete(StoredFolder(self._client, beside)):
-            return str(beside)
-        try:
-            if "://" in recorded and _is_complete(StoredFolder(self._client, locate(recorded))):
-                return recorded
-        except ClientError as error:
-            _log.warning("the best checkpoint %s cannot be read: %s", recorded, error)
-        return None
 
     def _on_each_node(self, download: Callable[[Path], None]) -> str:
         """Ranks that see the same memory share one copy."""
@@ -224,37 +350,6 @@ class Trainer(transformers.Trainer):
         shared = next(it for it in self._ranks.each(lambda: own) if it.is_dir())
         self._ranks.each(lambda: download(own) if shared == own else None)
         return str(shared)
-
-    def _place(self, step: int) -> Location:
-        return locate(self.args.output_dir) / f"checkpoint-{step}"
-
-    def _checkpoints(self) -> Iterator[tuple[int, StoredFolder]]:
-        """The newest first, complete or not."""
-        run = locate(self.args.output_dir)
-        self._client.expect_store()
-        keys = self._client.keys(run.bucket, run.prefix + "checkpoint-")
-        steps = {int(found[1]) for key in keys if (found := CHECKPOINT.match(key, len(run.prefix)))}
-        for step in sorted(steps, reverse=True):
-            yield step, StoredFolder(self._client, self._place(step))
-
-    def _newest(self) -> int:
-        return next((step for step, folder in self._checkpoints() if _is_complete(folder)), 0)
-
-    def _rotate(self) -> None:
-        """As in `Trainer`, the newest and the best checkpoint stay, and count against the limit."""
-        if (limit := self.args.save_total_limit or 0) < 1:
-            return
-        kept = {str(self._place(self._saved_step)), self.state.best_model_checkpoint} - {None}
-        try:
-            for step, folder in self._checkpoints():
-                if step > self._saved_step or str(folder.place) in kept:
-                    continue
-                if _is_complete(folder) and len(kept) < limit:
-                    kept.add(str(folder.place))
-                elif folder.has_manifest or STATE in folder.files:
-                    folder.remove()
-        except ClientError as error:
-            _log.warning("old checkpoints stay until a later save: %s", error)
 
 
 class _Group(Ranks):
@@ -271,28 +366,6 @@ class _Group(Ranks):
         if any(faults):
             raise RuntimeError(next(filter(None, faults)))
         return list(results)
-
-
-@cache
-def _refuse_local_folders() -> None:
-    """Programs and callbacks pass `output_dir` to `model.save_pretrained` and the like."""
-    address = re.compile(r"(^|/)(s3|strongroom):/+[^/]")
-
-    def check(event: str, arguments: tuple[Any, ...]) -> None:
-        if event == "os.mkdir" and address.search(str(arguments[0])):
-            raise ValueError(
-                f"{arguments[0]} would become an unencrypted local folder. Save with "
-                "strongroom.huggingface.Trainer.save_model() or "
-                "strongroom.huggingface.save_pretrained(model, address)"
-            )
-
-    sys.addaudithook(check)
-
-
-def _is_complete(folder: StoredFolder) -> bool:
-    if folder.lacking:
-        _log.warning("%s is skipped: it lacks %s", folder.place, folder.lacking[0])
-    return STATE in folder.files and not folder.lacking
 
 
 @contextmanager
