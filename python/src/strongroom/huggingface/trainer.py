@@ -33,6 +33,7 @@ from strongroom.huggingface.preemption import on_sigterm, shield_workers
 from strongroom.huggingface.pretrained import download_model
 from strongroom.huggingface.run_folder import STATE, RunFolder, is_complete
 from strongroom.huggingface.scratch import scratch_folder
+from strongroom.huggingface.with_trl import WithTrl
 from strongroom.torch import DataLoader, MapDataset, StreamingDataset
 
 T = TypeVar("T")
@@ -52,11 +53,11 @@ torch.serialization.register_package(
 )
 
 
-class Trainer(transformers.Trainer):
+class Trainer(WithTrl):
     """Its `output_dir` is an address such as `s3://BUCKET/RUN`.
 
     After SIGTERM to any rank, all ranks finish the step, save a checkpoint and exit with 143.
-    `train_dataset` may be a `StreamingDataset`.
+    `train_dataset` may be a `StreamingDataset`. For TRL, write `class Own(Trainer, SFTTrainer)`.
     """
 
     saves_to_store = True
@@ -133,6 +134,9 @@ class Trainer(transformers.Trainer):
         names = ("num_workers", "pin_memory", "persistent_workers", "prefetch_factor")
         options = {name: getattr(self.args, f"dataloader_{name}") for name in names}
         collate = self.data_collator
+        if self._trl_class():
+            # TRL leaves the text beside its tokens.
+            collate = self._get_collator_with_removed_columns(collate)
         return DataLoader(self.train_dataset, collate_fn=collate, **options)
 
     def evaluation_loop(self, dataloader: Any, *more: Any, **options: Any) -> Any:
