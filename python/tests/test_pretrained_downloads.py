@@ -138,6 +138,12 @@ def test_nobody_sees_a_part_of_a_folder_while_others_come_fail_and_go(tmp_path: 
     assert not any(it.exists() for it in folders)
 
 
+def test_a_forked_process_leaves_the_folder_to_its_parent() -> None:
+    program = "import os, strongroom.huggingface.scratch as s\n"
+    program += "with s.scratch_folder() as it:\n if os.fork(): os.wait(); assert it.exists()"
+    subprocess.run([sys.executable, "-c", program], check=True)
+
+
 def test_a_folder_that_others_can_write_is_not_joined(tmp_path: Path) -> None:
     with shared_folder(str(tmp_path), lambda _: None) as taken:
         taken.parent.chmod(0o777)

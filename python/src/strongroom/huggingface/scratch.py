@@ -64,6 +64,7 @@ def _folder(name: str) -> Iterator[Path]:
         with suppress(OSError):
             _leave(abandoned, _open(abandoned))
     folder, descriptor = _enter(memory / (PREFIX + name))
+    process = os.getpid()
     with ExitStack() as janitors:
         try:
             command = ["sh", "-c", JANITOR, str(folder), str(descriptor)]
@@ -80,7 +81,9 @@ def _folder(name: str) -> Iterator[Path]:
                 raise OSError(text) from error
             raise
         finally:
-            _leave(folder, descriptor)
+            # A forked process has its parent's lock.
+            if os.getpid() == process:
+                _leave(folder, descriptor)
 
 
 def _memory(name: str) -> Path:
