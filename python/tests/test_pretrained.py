@@ -146,6 +146,7 @@ def test_a_refused_deletion_loses_no_model(store: Store, caplog: pytest.LogCaptu
     assert loaded() == OLD
     save_pretrained(NEW, ADDRESS)
     assert loaded() == NEW and "AccessDenied" in caplog.text
+    assert not store.objects["runs/a/model.safetensors"], "other programs would load it"
     store.intercept = lambda *_: None
     save_pretrained(NEW, ADDRESS)
     assert set(store.objects) == {f"runs/a/{name}" for name in (*NEW, MANIFEST)}

@@ -1,12 +1,19 @@
-"""Uploads an object of unknown size while it is written, several parts at a time."""
+"""Uploads an object of unknown size while it is written, several parts at a time.
+
+Each object gets a checksum of all its bytes, so that it can be compared with the manifest of a data
+set version. The store combines a CRC-32 from those of the parts, for free. A SHA-256 also finds
+forgery, but one core has to hash the whole object in order. So only `upload_file` computes one.
+"""
 
 from __future__ import annotations
 
 import base64
 import contextlib
+import hashlib
 import io
 from collections import deque
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -14,6 +21,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from strongroom.client import Client
 from strongroom.crc import combine, crc32
 from strongroom.memory_file import RequestBody
+from strongroom.outage import error_code
 
 PART_BYTES = 16 << 20
 PARTS_OF_A_SIZE = 1000
@@ -23,6 +31,27 @@ IN_FLIGHT = 8
 the MD5 of eight parts at once."""
 LENT_IN_FLIGHT = 16
 """The same for parts of lent bytes, which need no memory of their own."""
+UNSUPPORTED = {"NotImplemented", "InvalidRequest", "InvalidArgument"}
+"""How a store refuses a kind of checksum that it does not have."""
+
+
+def upload_file(client: Client, path: Path, bucket: str, key: str) -> int:
+    """Stores a file with its SHA-256, and returns its CRC-32."""
+    upload, crc, digest = Upload(client, bucket, key), 0, hashlib.sha256()
+    try:
+        with path.open("rb") as source, ThreadPoolExecutor(1, "strongroom-hash") as thread:
+            hashed = thread.submit(digest.update, b"")
+            while piece := source.read(PART_BYTES):
+                hashed.result()
+                hashed = thread.submit(digest.update, piece)
+                crc = crc32(piece, crc)
+                upload.write(piece)
+            hashed.result()
+        upload.finish(digest.digest())
+    except BaseException:
+        upload.abort()
+        raise
+    return crc
 
 
 class Upload(io.RawIOBase):
@@ -80,19 +109,21 @@ class Upload(io.RawIOBase):
             self._advance(len(piece))
         return crc
 
-    def finish(self) -> None:
-        """Sends the rest and makes the object."""
+    def finish(self, sha256: bytes | None = None) -> None:
+        """Sends the rest and makes the object. `sha256` is that of all its bytes."""
         if self._upload is None:
             body = bytearray().join(self._pieces()) if self._lent else self._buffer
             if self._lent and crc32(body) != self._part_crc:
                 place = "s3://{Bucket}/{Key}".format(**self._object)
                 raise RuntimeError(f"{place} is not stored: its bytes changed during the upload")
-            self._client.call("put_object", **self._object, Body=body)
+            checksum = {"ChecksumSHA256": base64.b64encode(sha256).decode()} if sha256 else {}
+            self._call("put_object", checksum, **self._object, Body=body)
             return
         if self._room < self._part_bytes:
             self._send()
         parts = {"Parts": [part.result() for part in self._parts]}
-        self._client.call("complete_multipart_upload", **self._upload, MultipartUpload=parts)
+        checksum = {"DeclaredSHA256": sha256.hex()} if sha256 else {}
+        self._call("complete_multipart_upload", checksum, **self._upload, MultipartUpload=parts)
 
     def abort(self) -> None:
         """Removes what was sent."""
@@ -105,6 +136,17 @@ class Upload(io.RawIOBase):
             # The caller is about to raise the first error.
             with contextlib.suppress(BotoCoreError, ClientError):
                 self._client.s3.abort_multipart_upload(**self._upload)
+
+    def _call(self, operation: str, checksum: dict[str, str], **request: Any) -> Any:
+        """A store without this kind of checksum still gets the object, as does a cluster whose
+        upgrade is not finished.
+        """
+        try:
+            return self._client.call(operation, **request, **checksum)
+        except ClientError as error:
+            if not checksum or error_code(error) not in UNSUPPORTED:
+                raise
+        return self._client.call(operation, **request)
 
     def _advance(self, length: int) -> None:
         self._written += length
@@ -122,8 +164,9 @@ class Upload(io.RawIOBase):
 
     def _send(self) -> None:
         if self._upload is None:
-            started = self._client.call(
-                "create_multipart_upload", **self._object, ChecksumAlgorithm="CRC32"
+            whole = {"ChecksumType": "FULL_OBJECT"}
+            started = self._call(
+                "create_multipart_upload", whole, **self._object, ChecksumAlgorithm="CRC32"
             )
             self._upload = {**self._object, "UploadId": started["UploadId"]}
         number = len(self._parts) + 1

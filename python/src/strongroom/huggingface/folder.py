@@ -19,8 +19,7 @@ import json
 import logging
 import re
 import uuid
-from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
 from typing import Any, Protocol, TypeAlias, TypeVar
 
@@ -34,7 +33,7 @@ from strongroom.client import Client
 from strongroom.crc import crc32
 from strongroom.errors import DamagedCheckpointError
 from strongroom.outage import status
-from strongroom.upload import PART_BYTES, Upload
+from strongroom.upload import upload_file
 
 T = TypeVar("T")
 Files: TypeAlias = dict[str, Any]
@@ -135,9 +134,16 @@ class StoredFolder:
     def begin(self, names: Collection[str], copies: Files) -> None:
         hidden = self.outdated_by(names) - copies.keys()
         self._publish(dict.fromkeys(hidden) | copies)
-        with _warning_if_refused():
-            self._delete(OPENED_FIRST.intersection(names, self._listed))
-            self._delete(hidden.intersection(self._listed))
+        first, outdated = OPENED_FIRST.intersection(names, self._listed), hidden & set(self._listed)
+        try:
+            self._delete(first)
+            self._delete(outdated)
+        except ClientError as error:
+            # Other programs would load the old weights in place of the new.
+            for name in (*first, *outdated):
+                self._client.call("put_object", **(self.place / name).request, Body=b"")
+            _log.warning("replaced files stay, empty, until a later save: %s", error)
+        else:
             for name in hidden - self.contested:
                 del self._manifest[name]
 
@@ -145,8 +151,10 @@ class StoredFolder:
         own = {*self._listed, *(it[0] for it in self._manifest.values() if it)}
         self._publish({name: it for name, it in files.items() if name not in self.contested})
         own -= {MANIFEST, *(it[0] for it in self._manifest.values() if it)}
-        with _warning_if_refused():
+        try:
             self._delete(name for name in own if name.startswith(OWN))
+        except ClientError as error:
+            _log.warning("spare copies use space until a later save: %s", error)
 
     def _publish(self, changes: Files) -> None:
         self._manifest |= changes
@@ -154,7 +162,9 @@ class StoredFolder:
         content = json.dumps({"id": uuid.uuid4().hex, "files": self._manifest}).encode()
         condition = {"IfMatch": self._tag} if self._tag else {"IfNoneMatch": "*"}
         try:
-            self._client.call("put_object", **file.request, Body=content, **condition)
+            self._client.call(
+                "put_object", **file.request, Body=content, ChecksumAlgorithm="SHA256", **condition
+            )
         except ClientError as error:
             # If an answer was lost, the request was repeated and found its own effect.
             if status(error) not in (404, 409, 412):
@@ -196,7 +206,8 @@ def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
         own = {name: prefix + name for name in names if owners[name] == ranks.rank}
         parts = ranks.each(
             lambda: {
-                name: [to, _upload(client, local / name, place / to)] for name, to in own.items()
+                name: [to, upload_file(client, local / name, *place / to)]
+                for name, to in own.items()
             }
         )
         return {name: it for part in parts for name, it in part.items()}
@@ -205,25 +216,3 @@ def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
     ranks.first(lambda: folder.begin(owners, copies))
     files = upload(owners.keys() - OPENED_FIRST) | upload(sorted(owners.keys() & OPENED_FIRST))
     ranks.first(lambda: folder.finish(files))
-
-
-def _upload(client: Client, path: Path, file: Location) -> int:
-    upload, crc = Upload(client, *file), 0
-    try:
-        with path.open("rb") as source:
-            while piece := source.read(PART_BYTES):
-                crc = crc32(piece, crc)
-                upload.write(piece)
-        upload.finish()
-    except BaseException:
-        upload.abort()
-        raise
-    return crc
-
-
-@contextmanager
-def _warning_if_refused() -> Iterator[None]:
-    try:
-        yield
-    except ClientError as error:
-        _log.warning("replaced files stay until a later save: %s", error)
