@@ -150,3 +150,9 @@ def test_a_refused_deletion_loses_no_model(store: Store, caplog: pytest.LogCaptu
     store.intercept = lambda *_: None
     save_pretrained(NEW, ADDRESS)
     assert set(store.objects) == {f"runs/a/{name}" for name in (*NEW, MANIFEST)}
+
+
+def test_an_address_never_becomes_a_local_folder(tmp_path: Path) -> None:
+    program = f"import os, strongroom.huggingface; os.makedirs('{ADDRESS}')"
+    done = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, capture_output=True)
+    assert b"unencrypted local folder" in done.stderr and not list(tmp_path.iterdir())

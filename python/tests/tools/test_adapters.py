@@ -157,6 +157,17 @@ def test_a_tokenizer_beside_an_adapter_loads_without_weights(store: Store) -> No
     assert from_pretrained(transformers.AutoConfig, BASE).name_or_path == BASE
 
 
+def test_a_processor_saves_no_path_of_the_files_that_it_was_made_from(store: Store) -> None:
+    store.put("runs", "base/vocab.json", json.dumps({"a": 0, "b": 1, "ab": 2}).encode())
+    store.put("runs", "base/merges.txt", b"#version: 0.2\na b\n")
+    store.put("runs", "base/tokenizer_config.json", b'{"tokenizer_class": "WhisperTokenizer"}')
+    save_pretrained(transformers.WhisperFeatureExtractor(), BASE)
+    processor = from_pretrained(transformers.WhisperProcessor, BASE)
+    assert processor.tokenizer.name_or_path == BASE
+    save_pretrained(processor, ADAPTER)
+    assert from_pretrained(transformers.AutoProcessor, ADAPTER).tokenizer.tokenize("ab") == ["ab"]
+
+
 def test_a_wrong_class_and_a_lost_base_are_refused(store: Store) -> None:
     new_base()
     save_pretrained(adapt(from_pretrained(Auto, BASE), 50), ADAPTER)

@@ -9,9 +9,13 @@ memory.
     adapters     PEFT adapters whose base model is in the store
     pretrained   saves and loads one model
     preemption   lets a rank and its workers survive SIGTERM
+    logs         what libraries write below `output_dir`
+    run_folder   the checkpoints of a run
+    with_trl     our data sets and stored models in TRL's trainers
     trainer      `Trainer` with its checkpoints in the store
 
-Only `trainer` imports Transformers.
+Importing this package imports neither Transformers nor PEFT. From then on, the process refuses to
+make a local folder whose name is an address.
 """
 
 from __future__ import annotations
@@ -19,12 +23,15 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING, Any
 
+from strongroom.huggingface.logs import refuse_local_folders
 from strongroom.huggingface.pretrained import from_pretrained, save_pretrained
 
 if TYPE_CHECKING:
     from strongroom.huggingface.trainer import Trainer
 
 __all__ = ["Trainer", "from_pretrained", "save_pretrained"]
+
+refuse_local_folders()
 
 
 def __getattr__(name: str) -> Any:
