@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from strongroom.index import table
 from strongroom.index.build import Indexed, listed, store_catalog, write_index
 from strongroom.index.kind import Folder, table_name
-from strongroom.index.opening import PAGE
+from strongroom.index.opening import MOST_COMPARED, PAGE
 from strongroom.order import Permutation
 from strongroom.reads import Origin, run
 from strongroom.shards import TarKind
@@ -51,8 +51,9 @@ def write(bucket: str, prefix: str, samples: int, *, seed: int = 0, first: int =
 
     shards, order = samples // SHARD_SAMPLES, Permutation(samples, seed)
     needed = {sample // SHARD_SAMPLES for sample in order[:first]}
+    compared = shards if shards <= MOST_COMPARED else PAGE + 1
     with ThreadPoolExecutor(8) as threads:
-        list(threads.map(copy, needed | set(range(min(PAGE + 1, shards)))))
+        list(threads.map(copy, needed | set(range(compared))))
     # Without summaries, which only the fingerprint needs: they would be 16 bytes a sample.
     entries = (Indexed(entry._replace(name=_name(number))) for number in range(shards))
     store_catalog(kind, Folder(origin, prefix), entries)
