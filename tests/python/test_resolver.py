@@ -254,7 +254,7 @@ def test_uploads_in_other_parts_are_compared_or_named(tmp_path):
         "record": (record, 8, "CRC32"),
         "in-one-part": (record, 16, "CRC32"),
         "in-smaller-parts": (record, 5, "CRC32"),
-        "unknown": (record, 5, "SHA1"),
+        "unknown": (record, 6, "SHA1"),
         "other-crc": (other, 5, "CRC32"),
         "other-etag": (other, 8, "SHA1"),
     }
@@ -264,12 +264,17 @@ def test_uploads_in_other_parts_are_compared_or_named(tmp_path):
             config = TransferConfig(multipart_threshold=part << 20, multipart_chunksize=part << 20)
             extra = {"ChecksumAlgorithm": algorithm}
             a.s3.upload_fileobj(io.BytesIO(body), "corpus", key, extra, Config=config)
-        erase = "strongroom destroy begin --reason parts --erase corpus/record"
-        twins, others = ("in-one-part", "in-smaller-parts"), {"unknown": "same_length"}
-        shown = fates(a.json(f"{erase} --dry-run")["names"])
-        assert shown == {"record": "listed"} | dict.fromkeys(twins, "equal") | others
-        asked = a.json(f"{erase} --with-related --after 1h")
-        assert fates(asked["names"]) == shown | dict.fromkeys(twins, "added")
+        (tmp_path / "order.txt").write_text("record")
+        erase, twins = f"{BEGIN} order.txt", ("in-one-part", "in-smaller-parts")
+        others = {"record": "listed", "unknown": "same_length"}
+        assert fates(a.json(f"{erase} --dry-run")["names"]) == others | dict.fromkeys(
+            twins, "equal"
+        )
+        widened = fates(a.json(f"{erase} --dry-run --with-related")["names"])
+        assert {key for key, fate in widened.items() if fate in GOES} == {"record", *twins}
+        for key in twins:
+            a.s3.delete_object(Bucket="corpus", Key=key)
+        asked = a.json(f"{erase} --after 1h")
         a.run(asked["command"], **SECOND)
         end_waiting_time(a)
         finish(a)
