@@ -142,8 +142,10 @@ def test_a_killed_run_resumes_on_other_ranks(
         s3.put_object(Bucket=bucket, Key="tokens/0.bin", Body=bytes(range(50)))
         s3.put_object(Bucket=bucket, Key="lines/0.jsonl", Body=lines)
         index(f"s3://{bucket}/lines/", "lines")
-        # Lightning's program also validates, so one epoch needs all samples.
-        task += MIXTURE.replace("(tokens, 2)", "(tokens, 1)") if case == "lightning" else MIXTURE
+        task += MIXTURE
+        if case == "lightning":
+            # Its program also validates, so one epoch needs all samples.
+            task += "samples = Mixture([(source, len(source)) for source in samples.sources])\n"
     task = task.replace("corpus", bucket)
     (tmp_path / "task.py").write_text(task + RECORDER)
 
