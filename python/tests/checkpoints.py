@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from fake import Store
 
 from strongroom import Client
-from strongroom.checkpoint import ABANDONED, commit, locate
+from strongroom.checkpoint import ABANDONED, commit, lineage, locate, metadata_file
 
 RUN = "s3://bucket/run"
 GOLDEN = Path(__file__).parent / "golden" / "checkpoint"
@@ -18,7 +18,19 @@ GOLDEN = Path(__file__).parent / "golden" / "checkpoint"
 
 
 def begin(s3: Client, name: str) -> commit.Save:
-    return commit.begin(s3, locate(f"{RUN}/{name}"), overwrite=True)
+    return commit.begin(s3, locate(f"{RUN}/{name}"), lineage.this_process(), overwrite=True)
+
+
+def load(store: Store, name: str, run: str = RUN) -> None:
+    """Tells the process what `Reader` tells it."""
+    file = locate(f"{run}/{name}/.metadata")
+    content = store.objects[f"{file.bucket}/{file.key}"]
+    lineage.this_process().loaded(file.parent, metadata_file.origin(file, content))
+
+
+def restart(process: lineage.Process | None = None) -> None:
+    """Goes on as another process, by default a new one."""
+    lineage._process = process or lineage.Process()
 
 
 def write(store: Store, save: commit.Save, ranks: int = 2) -> dict[str, int]:

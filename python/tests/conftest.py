@@ -14,6 +14,7 @@ from fake import Store, serve
 from relays import NAME, Relay, relays_to
 
 from strongroom import Client, client, guard, outage, split_files
+from strongroom.checkpoint import lineage
 from strongroom.gateways import balancer, connections, gateway
 
 # `datasets` would report every use to the servers of Hugging Face.
@@ -37,6 +38,7 @@ def store(monkeypatch: pytest.MonkeyPatch) -> Iterator[Store]:
     monkeypatch.setattr(client, "_defaults", WeakValueDictionary())
     monkeypatch.setattr(split_files, "_by_split", {})
     monkeypatch.setattr(guard, "_by_source", {})
+    monkeypatch.setattr(lineage, "_process", lineage.Process())
     monkeypatch.setattr(outage, "LONGEST_PAUSE", 0.01)
     monkeypatch.setattr(outage, "FIRST_PAUSE", 0.01)
     with serve() as store:

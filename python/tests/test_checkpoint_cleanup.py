@@ -6,7 +6,7 @@ import uuid
 
 import pytest
 from botocore.exceptions import ClientError
-from checkpoints import RUN, below, copy, folders, put_foreign, put_golden, save
+from checkpoints import RUN, below, copy, folders, load, put_foreign, put_golden, save
 from fake import Store
 
 from strongroom import Client
@@ -24,6 +24,8 @@ def long_pages(store: Store) -> None:
 def test_the_newest_are_kept_also_after_a_rollback(store: Store, s3: Client) -> None:
     store.page = 2
     for step, kept in ((900, [900]), (1000, [900, 1000]), (950, [1000, 950]), (960, [950, 960])):
+        if step == 950:
+            load(store, "step-900")
         save(store, s3, f"step-{step}", keep=2)
         assert folders(store) == {f"step-{each}" for each in kept}
 
@@ -46,13 +48,14 @@ def test_only_files_of_writers_in_the_same_series_are_deleted(store: Store, s3: 
     assert before - store.objects.keys() == {"bucket/run/step-1/.metadata", *data}
 
 
-def test_checkpoints_without_a_sequence_go_when_the_run_has_passed_them(
+def test_a_checkpoint_without_a_sequence_goes_when_its_run_has_passed_it(
     store: Store, s3: Client
 ) -> None:
     for step in (1000, 900, 800):
         store.now += 1
         put_golden(store, f"step-{step}")
-    for step, keep, kept in ((950, 3, [900, 1000, 950]), (960, 1, [1000, 960]), (1010, 1, [1010])):
+    load(store, "step-900")
+    for step, keep, kept in ((950, 2, [800, 900, 1000, 950]), (960, 1, [800, 1000, 960])):
         save(store, s3, f"step-{step}", keep)
         assert folders(store) == {f"step-{each}" for each in kept}
 
@@ -234,6 +237,7 @@ def test_the_cost_of_a_save_does_not_depend_on_what_lies_below(store: Store, s3:
 
 
 def test_metadata_of_other_series_is_read_whole_only_once(store: Store, s3: Client) -> None:
+    save(store, s3, "step-1")
     put_foreign(store, "best", str(uuid.uuid4()))
     batches = []
     for _ in range(3):

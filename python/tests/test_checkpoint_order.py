@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from botocore.exceptions import ClientError
 from checkpoints import RUN, begin, below, copy, finish, folders, put_golden, save, write
 from fake import Store
 
@@ -140,10 +141,10 @@ def test_a_save_outlives_the_checkpoint_that_it_replaces(store: Store, s3: Clien
     save(store, s3, "step-2")
     again = begin(s3, "step-2")
     files = write(store, again)
-    save(store, s3, "step-1", keep=1)
+    save(store, s3, "step-3", keep=1)
     assert "bucket/run/step-2/.metadata" not in store.objects
     finish(s3, again, files)
-    assert latest(RUN, client=s3) == f"{RUN}/step-2"
+    assert "bucket/run/step-2/.metadata" in store.objects
 
 
 @pytest.mark.parametrize("lost", ["data before", "data after", ".metadata"])
@@ -208,8 +209,8 @@ def test_looking_at_a_checkpoint_runs_none_of_its_code(
             return os.mkdir, (str(tmp_path / "made"),)
 
     store.put("bucket", "run/step-1/.metadata", pickle.dumps(MakesFolder()))
-    with pytest.warns(UserWarning, match="not the metadata of PyTorch"):
-        assert latest(RUN, client=s3) is None
+    with pytest.raises(DamagedCheckpointError, match="not the metadata of PyTorch"):
+        latest(RUN, client=s3)
     assert not (tmp_path / "made").exists()
 
 
@@ -236,9 +237,43 @@ def test_a_doubled_slash_hides_no_checkpoint(store: Store, s3: Client) -> None:
 
 
 @pytest.mark.parametrize("folder", [RUN, f"{RUN}/step-1/model"])
-def test_latest_warns_of_a_checkpoint_at_another_depth(
+def test_latest_refuses_a_checkpoint_at_another_depth(
     store: Store, s3: Client, folder: str
 ) -> None:
+    store.page = 2
+    for number in range(5):
+        store.put("bucket", f"run/logs/{number}", b"")
     save(store, s3, "step-1/model")
-    with pytest.warns(UserWarning, match=f"step-1/model is a checkpoint.*Pass {RUN}/step-1,"):
-        assert latest(folder, client=s3) is None
+    with pytest.raises(ValueError, match=f"step-1/model is a checkpoint.*Pass {RUN}/step-1,"):
+        latest(folder, client=s3)
+
+
+def test_latest_refuses_to_pass_over_a_newer_nested_checkpoint(store: Store, s3: Client) -> None:
+    for name in ("step-0", "ema/step-1"):
+        save(store, s3, name)
+    assert latest(RUN, client=s3) == f"{RUN}/step-0"
+    save(store, s3, "step-1/model")
+    with pytest.raises(ValueError, match="step-1/model is a checkpoint"):
+        latest(RUN, client=s3)
+    # Here the nested checkpoint is a part of each save, and the last save has not ended.
+    for name in ("step-1", "step-2/model"):
+        save(store, s3, name)
+    assert latest(RUN, client=s3) == f"{RUN}/step-1"
+
+
+@pytest.mark.parametrize("lost", [0, 1])
+def test_latest_fails_if_no_checkpoint_is_whole(store: Store, s3: Client, lost: int) -> None:
+    """Method: the `.metadata` or a data file is empty."""
+    write(store, begin(s3, "step-1"))
+    assert latest(RUN, client=s3) is None
+    save(store, s3, "step-2")
+    store.objects[sorted(below(store, "step-2"))[lost]] = b""
+    with pytest.raises(DamagedCheckpointError, match="has checkpoints, but none is complete"):
+        latest(RUN, client=s3)
+
+
+def test_latest_fails_if_the_folder_may_not_be_listed(store: Store, s3: Client) -> None:
+    save(store, s3, "step-1")
+    store.intercept = lambda _, target: (403, "AccessDenied") if "list-type" in target else None
+    with pytest.raises(ClientError, match="AccessDenied"):
+        latest(RUN, client=s3)

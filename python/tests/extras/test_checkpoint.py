@@ -137,7 +137,9 @@ def test_abandoned_saves_are_removed(bucket: str, monkeypatch: pytest.MonkeyPatc
 
 @pytest.mark.parametrize("bucket", ["http"], indirect=True)
 def test_a_version_of_the_bucket_keeps_a_deleted_checkpoint(bucket: str) -> None:
-    for step in (2, 1):
+    for step in (0, 2, 1):
+        if step == 1:
+            load(f"s3://{bucket}/run/step-0")
         dcp.save(state(step), storage_writer=Writer(f"s3://{bucket}/run/step-{step}"))
     tag = AWSRequest("PUT", f"{os.environ['AWS_ENDPOINT_URL']}/{bucket}?dataset=v1")
     S3SigV4Auth(Session().get_credentials(), "s3", "us-east-1").add_auth(tag)
@@ -157,7 +159,7 @@ def test_locked_versions_stay_behind_delete_markers(bucket: str) -> None:
     rule = {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}
     lock = {"ObjectLockEnabled": "Enabled", "Rule": rule}
     s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=lock)
-    for number, step in enumerate((1, 2, 1, 1)):
+    for number, step in enumerate((1, 2, 3, 3)):
         place = f"s3://{bucket}/run/step-{step}"
         dcp.save(state(number), storage_writer=Writer(place, keep=1))
         assert latest(f"s3://{bucket}/run") == place
@@ -272,6 +274,7 @@ def test_many_ranks_save_and_others_load(bucket: str) -> None:
 def save_in_other_processes(rank: int, size: int, port: int, run: str) -> None:
     join_ranks(rank, size, port)
     writer = Writer(keep=1)
+    dcp.load({"step": None}, storage_reader=Reader(f"{run}/step-0"))
     for step in (1, 2):
         dcp.async_save(
             {"step": step},
@@ -280,16 +283,21 @@ def save_in_other_processes(rank: int, size: int, port: int, run: str) -> None:
             planner=dcp.DefaultSavePlanner(enable_plan_caching=True),
             async_checkpointer_type=AsyncCheckpointerType.PROCESS,
         ).result(300)
+    assert latest(run) == f"{run}/step-2"
+    for step in (3, 4):
+        dcp.save({"step": step}, storage_writer=Writer(f"{run}/step-{step}", keep=2))
     dist.destroy_process_group()
 
 
 @pytest.mark.parametrize("bucket", ["http"], indirect=True)
 def test_a_writer_can_be_sent_to_the_process_of_async_save(bucket: str) -> None:
+    """Method: the run resumes, saves twice through that process, and then saves by itself."""
+    dcp.save({"step": 0}, storage_writer=Writer(f"s3://{bucket}/run/step-0"))
     start_ranks(save_in_other_processes, 1, f"s3://{bucket}/run")
-    assert folders(bucket) == {"step-2"}
+    assert folders(bucket) == {"step-3", "step-4"}
     found = {"step": None}
-    dcp.load(found, storage_reader=Reader(f"s3://{bucket}/run/step-2"))
-    assert found == {"step": 2}
+    dcp.load(found, storage_reader=Reader(f"s3://{bucket}/run/step-4"))
+    assert found == {"step": 4}
 
 
 def die_while_saving(rank: int, size: int, port: int, run: str, victim: int) -> None:

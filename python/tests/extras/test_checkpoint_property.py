@@ -17,13 +17,14 @@ from typing import Any, NamedTuple
 import pytest
 import torch
 import torch.distributed.checkpoint as dcp
+from checkpoints import restart
 from fake import Store
 from hypothesis import HealthCheck, Phase, event, given, settings
 from hypothesis import strategies as st
 from thread_ranks import Box, Group, Shards, ShardsPlanner, cut, load_only, on_ranks, use_threads
 
 from strongroom import Client, checkpoint
-from strongroom.checkpoint import Reader, Writer, latest
+from strongroom.checkpoint import Reader, Writer, latest, lineage
 
 RUN = "s3://bucket/run"
 SHAPES = {"matrix": (6, 4), "vector": (8,)}
@@ -137,6 +138,8 @@ class Run:
         self.writers: dict[int, Writer] = {}
         self.published: dict[str, int] = {}
         """The number of the save in each place, oldest first."""
+        self.line: list[str] = []
+        """The steps since the run has last gone back."""
 
     def save(self, number: int, save: Save) -> None:
         layout = save.saved_as
@@ -180,6 +183,9 @@ class Run:
         assert latest(RUN, client=self.client) == newest
         assert self._visible() == self.published.keys()
         assert NOTES in self.store.objects
+        # Another process loads, so the run does not resume.
+        saving = lineage.this_process()
+        restart()
         for name, number in self.published.items():
             ours = self._load(layout, Reader, f"{RUN}/{name}", client=self.client)
             assert ours == self._load(layout, dcp.FileSystemReader, self.folder / str(number))
@@ -187,11 +193,18 @@ class Run:
                 assert found["other"] == {"number": number}
                 for key, whole in tensors(number).items():
                     assert found[key] == [cut(whole, box).tolist() for box in layout.of(rank, key)]
+        restart(saving)
 
     def _expire(self, save: Save) -> None:
         """After a failure, what has expired may still be there."""
-        if self.keep and save.name != "best":
-            for name in [name for name in self.published if name != "best"][: -self.keep]:
+        if save.name == "best":
+            return
+        if self.line and int(save.name[5:]) < int(self.line[-1][5:]):
+            self.line = []
+        self.line = [name for name in self.line if name != save.name and name in self.published]
+        self.line.append(save.name)
+        if self.keep:
+            for name in self.line[: -self.keep]:
                 if not save.failure or name not in self._visible():
                     del self.published[name]
 

@@ -9,6 +9,7 @@ never touches the data of a checkpoint that is already there.
     location        addresses, and the names of a checkpoint's files
     metadata_file   the bytes of `.metadata`
     retention       decides on the order of checkpoints, and on what may be deleted
+    lineage         decides which checkpoints belong to the run that saves
     catalog         finds checkpoints in the store, and checks that they are whole
     commit          begins and publishes a save
     cleanup         deletes after a save

@@ -1,22 +1,24 @@
 """Finds the checkpoints in a folder, and checks that they are whole. It changes nothing.
 
 Finding them takes a listing of the folder's own entries and a batch of heads. So the cost does not
-depend on the size of the checkpoints, or on what else lies in the folders below.
+depend on the size of the checkpoints, or on what else lies in the folders below. Only `latest`
+looks deeper, before it lets a run begin at step 0.
 """
 
 from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from datetime import datetime
 from typing import NamedTuple
 
 from botocore.exceptions import ClientError
 
 from strongroom.batch import Item, Missing
-from strongroom.checkpoint import metadata_file, retention
+from strongroom.checkpoint import lineage, metadata_file, retention
 from strongroom.checkpoint.location import ATTEMPT, METADATA, Location, locate
-from strongroom.checkpoint.metadata_file import HEAD_BYTES, Files, Head
+from strongroom.checkpoint.metadata_file import HEAD_BYTES, STAMP_BYTES, Files, Head, Stamp
 from strongroom.checkpoint.retention import Checkpoint, Stored
 from strongroom.client import Client
 from strongroom.errors import DamagedCheckpointError, MissingItemError
@@ -38,9 +40,11 @@ class Survey(NamedTuple):
 
 
 def latest(run: str, *, client: Client | None = None) -> str | None:
-    """The newest complete checkpoint below `s3://BUCKET/RUN`, if there is one.
+    """The newest complete checkpoint in `s3://BUCKET/RUN`.
 
     A checkpoint that lacks data, as an interrupted copy does, is passed over with a warning.
+    `None` means that the run has no checkpoint at all. If all are damaged, or lie deeper in the
+    folder, this raises.
     """
     client, folder = client or Client(), locate(run)
     client.expect_store()
@@ -65,10 +69,20 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
     known = {*found.unreadable, *(each.place for each in found.checkpoints)}
     others = [place for place in places if place not in known]
     list(client.threads.map(lambda place: _check_not_withheld(client, place), others))
-    if not known and (misplaced := _misplaced(client, folder)):
-        faults.append(
+    if not newest and faults:
+        raise DamagedCheckpointError(
+            f"{folder} has checkpoints, but none is complete. Restore one, or delete them to begin "
+            f"at step 0. {faults[0]}"
+        )
+    hidden = _newer_nested(client, newest, others) if newest else _nested(client, folder)
+    if misplaced := next((place for place, _ in hidden), None):
+        if not newest and misplaced != folder and misplaced.parent == folder:
+            # The run has published its first checkpoint just now.
+            return str(misplaced)
+        raise ValueError(
             f"{misplaced} is a checkpoint, but `latest` looks only at the folders directly in "
-            f"{folder}. Pass {misplaced.parent}, or give the checkpoint's address to `Reader`"
+            f"{folder}. Pass {misplaced.parent}, or give the checkpoint's address to `Reader`. "
+            "Save the parts of a run as RUN/model/step-100, and not as RUN/step-100/model"
         )
     older = found.checkpoints[found.checkpoints.index(newest) + 1 :] if newest else []
     if newest and (rival := retention.rival(newest, older)):
@@ -156,14 +170,30 @@ def exists_unread(client: Client, place: Location, error: Exception | None) -> b
     return False
 
 
-def files(client: Client, checkpoint: Checkpoint) -> Files:
-    """The files that a checkpoint names. Raises one of `UNREADABLE`, also if it was replaced."""
+def describe(client: Client, checkpoint: Checkpoint) -> tuple[Files, Stamp]:
+    """The files that a checkpoint names, and who has saved it. Raises one of `UNREADABLE`, also if
+    it was replaced.
+    """
     file, head = checkpoint.place / METADATA, checkpoint.head
-    span = (0, HEAD_BYTES + head.list_bytes) if head else None
+    span = (0, HEAD_BYTES + head.list_bytes + STAMP_BYTES) if head else None
     [content] = client.get(file.bucket, [Item(file.key, span)])
     if metadata_file.head(file, content) != head:
         raise MissingItemError(f"{file} was replaced while it was read", *file)
-    return metadata_file.files(file, content)
+    return metadata_file.files(file, content), metadata_file.stamp(file, content)
+
+
+def stamps(client: Client, of: Mapping[Location, Head]) -> dict[Checkpoint, Stamp]:
+    """Of those checkpoints that store one."""
+    items = [
+        Item((place / METADATA).key, (HEAD_BYTES + head.list_bytes, STAMP_BYTES))
+        for place, head in of.items()
+    ]
+    bodies = client.get(next(iter(of)).bucket, items, missing="mark") if of else []
+    return {
+        Checkpoint(place, of[place]): stamp
+        for place, body in zip(of, bodies, strict=True)
+        if isinstance(body, bytes) and (stamp := metadata_file.parse_stamp(body))
+    }
 
 
 def lacking(
@@ -223,7 +253,8 @@ def _newest_whole(
     faults: list[str] = []
     for each in checkpoints:
         try:
-            fault = lacking(client, each.place, files(client, each), objects(client, [each.place]))
+            named, _ = describe(client, each)
+            fault = lacking(client, each.place, named, objects(client, [each.place]))
         except UNREADABLE as error:
             fault = str(error)
         if fault is None:
@@ -247,12 +278,36 @@ def _check_not_withheld(client: Client, place: Location) -> None:
         raise MissingItemError(message, *file, "AccessDenied") from error
 
 
-def _misplaced(client: Client, folder: Location) -> Location | None:
-    """A checkpoint among the first objects that is the folder itself, or lies too deep in it."""
-    page = client.call("list_objects_v2", Bucket=folder.bucket, Prefix=folder.prefix)
-    files = (Location(folder.bucket, each["Key"]) for each in page.get("Contents", ()))
-    places = (file.parent for file in files if file.name == METADATA)
-    return next((place for place in places if place.key and place.parent != folder), None)
+def _nested(client: Client, folder: Location) -> Iterator[tuple[Location, datetime]]:
+    """The checkpoints at any depth of a folder, the folder itself included, with their dates."""
+    request = {"Bucket": folder.bucket, "Prefix": folder.prefix}
+    while True:
+        page = client.call("list_objects_v2", **request)
+        for each in page.get("Contents", ()):
+            file = Location(folder.bucket, each["Key"])
+            if file.name == METADATA:
+                yield file.parent, each["LastModified"]
+        if not page.get("IsTruncated"):
+            return
+        request["ContinuationToken"] = page["NextContinuationToken"]
+
+
+def _newer_nested(
+    client: Client, newest: Checkpoint, others: list[Location]
+) -> Iterator[tuple[Location, datetime]]:
+    """Such as `step-300/model` beside `step-0`. But if `newest` has a `model` too, then that is a
+    part of each save, and the save of `step-300` has not ended.
+    """
+    for other in others:
+        if not lineage.progress(other).step:
+            continue
+        for place, uploaded in _nested(client, other):
+            part = place.key[len(other.prefix) :]
+            if not part or stored(client, newest.place / part / METADATA):
+                continue
+            own = stored(client, newest.place / METADATA)
+            if own and uploaded >= own.uploaded:
+                yield place, uploaded
 
 
 def _fits(file: Location) -> bool:

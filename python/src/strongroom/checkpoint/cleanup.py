@@ -1,7 +1,7 @@
 """Deletes what a whole new checkpoint has made unnecessary.
 
 That is the data of earlier saves in its place and, with `keep=`, the expired checkpoints of its
-series and what failed saves left there. Three rules hold for all of it:
+own run, and what failed saves left in its series. Three rules hold for all of it:
 
 - Only files that a `Writer` made are deleted.
 - No file is deleted that a `.metadata` in the folder names. So a `.metadata` goes before its data.
@@ -18,9 +18,9 @@ from datetime import datetime
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from strongroom.checkpoint import catalog, retention
+from strongroom.checkpoint import catalog, lineage, retention
 from strongroom.checkpoint.location import METADATA, Location
-from strongroom.checkpoint.metadata_file import Files
+from strongroom.checkpoint.metadata_file import Files, Origin, Stamp
 from strongroom.checkpoint.retention import Checkpoint, Stored, attempt
 from strongroom.client import Client
 from strongroom.outage import status
@@ -41,6 +41,7 @@ reading the whole `.metadata`, which a process should do once and not with every
 def clean_up(
     client: Client,
     saved: Checkpoint,
+    origin: Origin,
     superseded: list[Location],
     keep: int | None,
     long_ago: datetime,
@@ -61,7 +62,7 @@ def clean_up(
         else:
             unnecessary = set(superseded)
             if keep is not None:
-                unnecessary |= sweep.expire(keep, long_ago)
+                unnecessary |= sweep.expire(origin, keep, long_ago)
             delete(client, sweep.unnamed(unnecessary))
     if keep is not None:
         with _warning(saved, UPLOADS_STAY):
@@ -89,6 +90,7 @@ class _Sweep:
         self._unreadable = set(found.unreadable)
         self._named: dict[Checkpoint, Files] = {}
         """The checkpoints in these places, as long as they exist."""
+        self._stamps: dict[Checkpoint, Stamp] = {}
         self._borrowed: set[Location] = set()
         seen = {each.place for each in found.checkpoints}
         self._unknown: dict[Location, Exception | None] = {
@@ -98,7 +100,7 @@ class _Sweep:
         for each in found.checkpoints:
             try:
                 if each.place in self._places:
-                    self._named[each] = catalog.files(client, each)
+                    self._named[each], self._stamps[each] = catalog.describe(client, each)
                 elif each.head is None:
                     self._borrowed.update(_borrowed_by(client, each))
             except catalog.UNREADABLE as error:
@@ -114,7 +116,7 @@ class _Sweep:
         )
         return next((place for place, exists in zip(unknown, exist, strict=True) if exists), None)
 
-    def expire(self, keep: int, long_ago: datetime) -> set[Location]:
+    def expire(self, origin: Origin, keep: int, long_ago: datetime) -> set[Location]:
         """Removes the `.metadata` of expired checkpoints. Returns their data and abandoned data."""
         listed = catalog.objects(self._client, self._places)
         # A batch calls a `.metadata` missing if the caller may not read it. The listing shows it.
@@ -124,7 +126,12 @@ class _Sweep:
         def is_whole(each: Checkpoint) -> bool:
             return not catalog.lacking(self._client, each.place, self._named[each], listed)
 
-        ours = [each for each, files in self._named.items() if retention.made_by_writer(files)]
+        ours = [
+            each
+            for each, files in self._named.items()
+            if retention.made_by_writer(files)
+            and lineage.is_own(self._saved.place, origin, each, self._stamps[each])
+        ]
         attempts: set[Location] = set()
         for each in retention.expired(ours, self._saved, keep, is_whole):
             # One checkpoint that may not be deleted must not keep all others.
@@ -158,7 +165,7 @@ def _warning(saved: Checkpoint, effect: str = "older data could not be deleted")
 
 def _borrowed_by(client: Client, checkpoint: Checkpoint) -> list[Location]:
     if checkpoint not in _borrowed:
-        names = catalog.files(client, checkpoint)
+        names, _ = catalog.describe(client, checkpoint)
         _borrowed[checkpoint] = [checkpoint.place / name for name in names if name[:3] == "../"]
     return _borrowed[checkpoint]
 

@@ -15,10 +15,10 @@ from typing import NamedTuple
 
 from botocore.exceptions import ClientError
 
-from strongroom.checkpoint import catalog, metadata_file, retention
+from strongroom.checkpoint import catalog, lineage, metadata_file, retention
 from strongroom.checkpoint.cleanup import clean_up
 from strongroom.checkpoint.location import METADATA, Location
-from strongroom.checkpoint.metadata_file import Files, Head
+from strongroom.checkpoint.metadata_file import Files, Head, Origin
 from strongroom.checkpoint.retention import Checkpoint
 from strongroom.client import Client
 from strongroom.errors import DamagedCheckpointError, MissingItemError
@@ -30,6 +30,7 @@ class Save(NamedTuple):
     sequence: int
     replaces: str | None
     """The tag of an earlier `.metadata` in the same place."""
+    origin: Origin
 
 
 class Prepared(NamedTuple):
@@ -43,7 +44,7 @@ class Prepared(NamedTuple):
     """The files of earlier saves in the same place."""
 
 
-def begin(client: Client, place: Location, *, overwrite: bool) -> Save:
+def begin(client: Client, place: Location, process: lineage.Process, *, overwrite: bool) -> Save:
     replaces = _tag(client, place)
     if replaces and not overwrite:
         raise FileExistsError(f"{place} is a checkpoint already")
@@ -66,8 +67,14 @@ def begin(client: Client, place: Location, *, overwrite: bool) -> Save:
     # A batch calls a `.metadata` missing if the caller may not read it.
     if any(retention.same_series(other, place) for other in set(places) - {place, *heads}):
         knows_all = False
+    related = {
+        other: head
+        for other, head in heads.items()
+        if isinstance(head, Head) and lineage.same_run_name(other, place)
+    }
+    origin = lineage.origin(process, place, catalog.stamps(client, related))
     # Sequences count up from 1 or from an earlier time, so the time exceeds those that are unread.
-    return Save(place, max(highest + 1, 0 if knows_all else time.time_ns()), replaces)
+    return Save(place, max(highest + 1, 0 if knows_all else time.time_ns()), replaces, origin)
 
 
 def prepare(client: Client, save: Save, files: Files, pickled: bytes) -> Prepared:
@@ -82,7 +89,8 @@ def prepare(client: Client, save: Save, files: Files, pickled: bytes) -> Prepare
         raise DamagedCheckpointError(f"{place} is not saved: {fault}. Save it again")
     own = {place / name for name in files}
     superseded = [file for file in retention.data_files([place], listed) if file not in own]
-    return Prepared(save, files, metadata_file.encode(save.sequence, files, pickled), superseded)
+    rest = metadata_file.encode_origin(save.origin) + pickled
+    return Prepared(save, files, metadata_file.encode(save.sequence, files, rest), superseded)
 
 
 def publish(client: Client, save: Save, content: bytes) -> None:
@@ -120,7 +128,8 @@ def conclude(client: Client, prepared: Prepared, keep: int | None, abandoned: ti
         fault = f"{file} is not what was written"
     if fault:
         raise DamagedCheckpointError(f"{place} is not saved: {fault}. Save it again")
-    clean_up(client, saved, prepared.superseded, keep, listed[file].uploaded - abandoned)
+    long_ago = listed[file].uploaded - abandoned
+    clean_up(client, saved, prepared.save.origin, prepared.superseded, keep, long_ago)
 
 
 def _is_outdated(client: Client, saved: Checkpoint) -> bool:

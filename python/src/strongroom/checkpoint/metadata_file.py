@@ -1,19 +1,23 @@
-"""The bytes of `.metadata`: PyTorch's pickle, after a head and a list of files.
+"""The bytes of `.metadata`: PyTorch's pickle, after a head, a list of files, and the origin.
 
     Vstrongroom-1 SEQUENCE LIST_BYTES LIST_CRC PICKLE_CRC HEAD_CRC\\n0
     V{"ATTEMPT/__0_0.distcp": BYTES, …}\\n0
+    Vorigin PROCESS LOADS LINE\\n0
+    V{"PROCESS": SEQUENCE, …}\\n0
     PICKLE
 
 To `pickle`, `V…\\n` is a string and `0` drops it. So PyTorch's own reader loads the file, too. The
 head has a fixed length, so one batch reads the heads of all checkpoints in a folder. It is part of
 the content because copies lose the dates and the user metadata of objects.
 
-PyTorch's own writers and the first version of `Writer` store the pickle alone. This module does no
-I/O, and never runs code that a pickle names.
+Release 0.5.0 stores no origin. It reads the origin as a part of the pickle, whose checksum covers
+it. PyTorch's own writers and the first version of `Writer` store the pickle alone. This module does
+no I/O, and never runs code that a pickle names.
 """
 
 from __future__ import annotations
 
+import hashlib
 import io
 import json
 import pickle
@@ -31,6 +35,9 @@ Files = dict[str, int]
 _FIELDS = b"Vstrongroom-1 %020d %020d %010d %010d "
 _HEAD = re.compile(rb"(Vstrongroom-1 (\d{20}) (\d{20}) (\d{10}) (\d{10}) )(\d{10})\n0")
 HEAD_BYTES = len(_FIELDS % (0, 0, 0, 0)) + 12
+_STAMP_FIELDS = b"Vorigin %32s %020d %32s\n0"
+_STAMP = re.compile(rb"Vorigin ([0-9a-f]{32}) (\d{20}) ([0-9a-f]{32})\n0")
+STAMP_BYTES = len(_STAMP_FIELDS % (b"", 0, b""))
 
 
 class Head(NamedTuple):
@@ -38,6 +45,28 @@ class Head(NamedTuple):
     list_bytes: int
     list_crc: int
     pickle_crc: int
+
+
+class Stamp(NamedTuple):
+    """Who has saved a checkpoint. It has a fixed length, so one batch reads many."""
+
+    process: str
+    loads: int
+    """The number of the last load of that process from this folder."""
+    line: str
+
+
+class Origin(NamedTuple):
+    stamp: Stamp
+    ancestors: dict[str, int]
+    """For each earlier process of the run, the highest sequence that the run descends from."""
+
+
+def encode_origin(origin: Origin) -> bytes:
+    """What comes before the pickle."""
+    process, loads, line = origin.stamp
+    ancestors = b"V%s\n0" % json.dumps(origin.ancestors).encode()
+    return _STAMP_FIELDS % (process.encode(), loads, line.encode()) + ancestors
 
 
 def encode(sequence: int, files: Files, pickled: bytes) -> bytes:
@@ -66,6 +95,37 @@ def files(file: Location, content: bytes) -> Files:
         raise _damaged(file, "its list of files fails its checksum")
     named: Files = json.loads(listed[1:-2])
     return named
+
+
+def parse_stamp(content: bytes, at: int = 0) -> Stamp | None:
+    found = _STAMP.match(content, at)
+    return Stamp(found[1].decode(), int(found[2]), found[3].decode()) if found else None
+
+
+def stamp(file: Location, content: bytes) -> Stamp:
+    """If there is a head, `content` may end after the stamp. A checkpoint without a stamp counts as
+    the only save of a process of its own.
+    """
+    found = head(file, content)
+    if found and (stored := parse_stamp(content, HEAD_BYTES + found.list_bytes)):
+        return stored
+    name = digest(file.parent.name.encode() + (content[:HEAD_BYTES] if found else content))
+    return Stamp(name, 0, name)
+
+
+def origin(file: Location, content: bytes) -> Origin:
+    """What a run inherits when it loads this verified file. The checkpoint is an ancestor, too."""
+    found, ancestors = head(file, content), {}
+    if found and parse_stamp(content, HEAD_BYTES + found.list_bytes):
+        begin = HEAD_BYTES + found.list_bytes + STAMP_BYTES + 1
+        ancestors = json.loads(content[begin : content.index(b"\n", begin)])
+    own = stamp(file, content)
+    ancestors[own.process] = max(ancestors.get(own.process, 0), found.sequence if found else 0)
+    return Origin(own, ancestors)
+
+
+def digest(content: bytes) -> str:
+    return hashlib.blake2b(content, digest_size=16).hexdigest()
 
 
 def verify(file: Location, content: bytes) -> None:

@@ -13,7 +13,7 @@ from torch.distributed.checkpoint.planner import LoadItemType, LoadPlan, LoadPla
 from torch.futures import Future
 
 from strongroom import checkpoint
-from strongroom.checkpoint import ranges, tensors
+from strongroom.checkpoint import lineage, ranges, tensors
 from strongroom.checkpoint.ranges import Limits, Range
 from strongroom.checkpoint.streams import OneRange, Store
 from strongroom.client import Client
@@ -70,6 +70,8 @@ class Reader(FileSystemReader):
                     self._load(dataclasses.replace(plan, items=items[each]), planner, content)
         finally:
             self.fs = store
+        if origin := store.origins.get(self.path):
+            lineage.this_process().loaded(self.path, origin)
         done = Future()
         done.set_result(None)
         return done

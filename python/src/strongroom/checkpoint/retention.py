@@ -5,7 +5,8 @@ that had returned when it began, whatever their names and dates are. Saves that 
 same number; then their names decide. A save that may not have read all numbers draws at least the
 time in nanoseconds.
 
-`keep=` applies to a series: the checkpoints whose names differ only in their numbers.
+`keep=` applies to a series: the checkpoints whose names differ only in their numbers. `lineage`
+says which of them belong to the run that saves.
 """
 
 from __future__ import annotations

@@ -29,6 +29,8 @@ class Store(FileSystemBase):
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self.origins: dict[Location, metadata_file.Origin] = {}
+        """Of the checkpoints whose `.metadata` was read."""
 
     @contextmanager
     def create_stream(self, path: Any, mode: str) -> Generator[io.IOBase, None, None]:
@@ -37,6 +39,7 @@ class Store(FileSystemBase):
         file = locate(path)
         [content] = self._client.get(file.bucket, [file.key])
         metadata_file.verify(file, content)
+        self.origins[file.parent] = metadata_file.origin(file, content)
         yield io.BytesIO(content)
 
     def concat_path(self, path: Any, suffix: str) -> Any:

@@ -24,7 +24,7 @@ from torch.distributed.checkpoint.storage import WriteResult
 from torch.futures import Future
 
 from strongroom import checkpoint
-from strongroom.checkpoint import archives, commit, copies, metadata_file, retention
+from strongroom.checkpoint import archives, commit, copies, lineage, metadata_file, retention
 from strongroom.checkpoint.location import Location, locate
 from strongroom.checkpoint.streams import Memory, Store, Uploads
 from strongroom.client import Client
@@ -34,8 +34,9 @@ from strongroom.errors import DamagedCheckpointError
 class Writer(FileSystemWriter):
     """Saves a checkpoint. It appears when all ranks have saved everything, or never.
 
-    `keep=3` then deletes all but the three newest checkpoints in the same folder whose names differ
-    from its own only in their numbers. The other options are those of `FileSystemWriter`.
+    `keep=3` then deletes all but the three newest checkpoints of this run whose names differ from
+    its own only in their numbers. The run's checkpoints are those that this process has saved or
+    resumed from, and their ancestors. The other options are those of `FileSystemWriter`.
 
     A contiguous CPU tensor of 512 KiB or more is sent without a copy. That needs a planner that
     looks values up as `DefaultSavePlanner` does, no extensions, and no
@@ -103,7 +104,8 @@ class Writer(FileSystemWriter):
                     "no number. Use names such as step-100",
                     stacklevel=2,
                 )
-            running.save = commit.begin(self.client, place, overwrite=self.overwrite)
+            process = running.sender or lineage.this_process()
+            running.save = commit.begin(self.client, place, process, overwrite=self.overwrite)
 
     def prepare_local_plan(self, plan: SavePlan) -> SavePlan:
         return plan
@@ -182,9 +184,17 @@ class _Running(threading.local):
     save: commit.Save | None = None
     """Only the coordinator has it."""
 
+    def __init__(self, sender: lineage.Process | None = None) -> None:
+        self.sender = sender
+        """The process for which this one saves."""
+
     def __reduce__(self) -> tuple[Any, ...]:
         """`async_save` can send the writer to another process."""
-        return _Running, ()
+        return _Running, (self.sender or lineage.this_process(),)
+
+    def __deepcopy__(self, memo: object) -> _Running:
+        """A copy within the process must see its later loads."""
+        return _Running(self.sender)
 
 
 def _is_summary(result: WriteResult) -> bool:
