@@ -14,12 +14,13 @@ never touches the data of a checkpoint that is already there.
     commit          begins and publishes a save
     cleanup         deletes after a save
     ranges          reads and verifies stored ranges
+    rank_values     stores and loads the small values that each rank has for itself
     copies          finds values that differ between ranks, of which PyTorch saves only one
     tensors         loads a large tensor with one copy
     archives        saves a large tensor without a copy
     streams, writer, reader   the interfaces of PyTorch
 
-Only `copies` and the modules below it in this list import PyTorch.
+Only `rank_values` and the modules below it in this list import PyTorch.
 """
 
 from __future__ import annotations

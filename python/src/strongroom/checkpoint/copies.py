@@ -4,21 +4,30 @@ PyTorch takes plain tensors and all other values for copies, and saves that of a
 rank sends the coordinator a summary: 16 bytes for each value, from a bounded sample of the value.
 Sharded tensors say where their parts belong, and are not compared.
 
-A loader's state is compared in full, and refused if it differs: the run would repeat or skip
-samples. Other values get a warning. Random states, timers and the statistics of batch
-normalization differ in many sound programs, and a refusal would end those runs.
+What becomes of a value that differs:
+
+    a loader's position                 refused: the run would repeat or skip samples
+    statistics of batch normalization   all ranks load those of rank 0, as DDP would send them
+    random states, times, floats        each rank loads its own, or that of an earlier rank
+    other small values                  each rank loads its own; refused on other numbers of ranks
+    everything else                     refused
+
+`rank_values` stores and loads them.
 """
 
 from __future__ import annotations
 
 import ctypes
 import hashlib
-import warnings
-from collections.abc import Collection, Iterator, Mapping, Sequence
+import re
+from collections import deque
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, NamedTuple
 
 import torch
+
+from strongroom.checkpoint.rank_values import Differing, Packed, listed, pack
 
 SAMPLE = 1024
 """Elements of a tensor, and parts of another value, that are compared."""
@@ -26,8 +35,10 @@ WHOLE_BYTES = 16 << 10
 """Smaller tensors and texts are compared in full. PyTorch's random state has 5056 bytes."""
 DEPTH = 8
 HASH_BYTES = 8
-NAMED = 5
-"""Values that a warning names."""
+FEW = 16
+"""Elements of a tensor that each rank sends. Weights are not sent: their copies are equal."""
+STATISTICS = re.compile(r"(^|\.)(running_mean|running_var|num_batches_tracked)$")
+RANDOM_OR_TIME = re.compile(r"(?<![a-z])(rng|random|seed|generator|time|elapsed)", re.IGNORECASE)
 LOADER_KEYS = ("epoch", "position", "samples", "shuffle", "fingerprint", "seed")
 DATASET_KEY, ITERATOR_KEY = "dataset_state.", "fetcher_state.dataset_iter_state"
 """Where `StatefulDataLoader` has the state of a data set, and the position of its worker."""
@@ -38,32 +49,67 @@ class Summary(NamedTuple):
     """Of the name and of the value, for each value."""
     loaders: tuple[tuple[str, str, str], ...]
     """For each field of a loader's state: the saved value that has it, its name, and its text."""
+    values: dict[str, Packed]
+    """Those that are small."""
+    portable: frozenset[str]
+    """The values that any rank could go on with."""
 
 
-def summarize(state: Mapping[str, Any]) -> Summary:
+def summarize(state: Mapping[str, Any], *, is_coordinator: bool) -> Summary:
     """`state` is that of a planner, which has usually flattened it."""
+    copies = {str(name): value for name, value in state.items() if not _is_sharded(value)}
     hashes = b"".join(
-        _hash(str(name)) + _hash(repr(list(islice(_parts(value, DEPTH), 2 * SAMPLE))))
-        for name, value in state.items()
-        if not _is_sharded(value)
+        _hash(name) + _hash(repr(list(islice(_parts(value, DEPTH), 2 * SAMPLE))))
+        for name, value in copies.items()
     )
-    return Summary(hashes, tuple(_loader_fields(state)))
+    values = {
+        name: packed
+        for name, value in copies.items()
+        if (_is_sent(value) or (is_coordinator and STATISTICS.search(name)))
+        and (packed := pack(value))
+    }
+    portable = {name for name in values if _is_portable(name, copies[name])}
+    loaders = tuple(_loader_fields(state))
+    # Beside its position, a loader's state only says how a rank has found its files.
+    folders = tuple({field.rpartition(".")[0] + "." for _, field, _ in loaders})
+    portable |= {name for name in copies if name.startswith(folders)}
+    portable |= {name for name, _, _ in loaders}
+    if "." in folders:
+        portable.add("fingerprint")
+    return Summary(hashes, loaders, values, frozenset(portable))
 
 
-def compare(place: object, summaries: Sequence[Summary | None], saved: Collection[str]) -> None:
+def compare(place: object, summaries: Sequence[Summary], saved: Collection[str]) -> Differing:
     """Takes the summary of each rank. Only `saved` names count: a planner may have renamed some."""
-    ranks: dict[Summary, int] = {}
-    for rank, summary in enumerate(summaries):
-        if summary is not None:
-            ranks.setdefault(summary, rank)
-    if len(ranks) > 1:
-        _check_loaders(place, ranks, saved)
-        _warn_of_others(ranks, saved)
+    _check_loaders(place, summaries, saved)
+    names = {_hash(str(name)): str(name) for name in saved}
+    distinct = (dict(_pairs(hashes)) for hashes in {each.hashes for each in summaries})
+    differing = {names[name] for name in _unequal(distinct) if name in names}
+    shared = {name for name in differing if STATISTICS.search(name)}
+    differing -= shared
+    # A pickle also shows what the summary cannot look into. But equal values can differ in it.
+    own = differing | (_unequal(each.values for each in summaries) & set(names.values()))
+    own -= shared
+    lost: set[str] = set()
+    bound: set[str] = set()
+    for each in summaries:
+        has = {name for name in differing if name in each.values or _hash(name) in each.hashes}
+        lost |= has - each.values.keys() - each.portable
+        bound |= has - each.portable
+    # PyTorch notes one dtype and one shape for each name.
+    lost |= _unequal({name: s.values[name][0] for name in own & s.values.keys()} for s in summaries)
+    if lost:
+        raise ValueError(
+            f"{place} is not saved: the ranks differ in {listed(sorted(lost))}, and PyTorch would "
+            'keep only one copy. Put the rank into the name, such as f"buffer-{rank}", use a '
+            "DTensor for the parts of a tensor, or put the value into the state of only one rank"
+        )
+    return Differing(sorted(own), sorted(differing - bound), sorted(bound), sorted(shared))
 
 
-def _check_loaders(place: object, ranks: Mapping[Summary, int], saved: Collection[str]) -> None:
+def _check_loaders(place: object, summaries: Sequence[Summary], saved: Collection[str]) -> None:
     first: dict[str, tuple[int, str]] = {}
-    for summary, rank in ranks.items():
+    for rank, summary in enumerate(summaries):
         for value, name, text in summary.loaders:
             other_rank, other = first.setdefault(name, (rank, text))
             if other != text and value in saved:
@@ -75,22 +121,44 @@ def _check_loaders(place: object, ranks: Mapping[Summary, int], saved: Collectio
                 )
 
 
-def _warn_of_others(summaries: Collection[Summary], saved: Collection[str]) -> None:
-    first: dict[bytes, bytes] = {}
-    differing = set()
-    for hashes, _ in summaries:
-        for at in range(0, len(hashes), 2 * HASH_BYTES):
-            pair = hashes[at : at + 2 * HASH_BYTES]
-            if first.setdefault(pair[:HASH_BYTES], pair) != pair:
-                differing.add(pair[:HASH_BYTES])
-    if names := sorted(name for name in saved if _hash(str(name)) in differing):
-        more = f" and {len(names) - NAMED} more" if len(names) > NAMED else ""
-        warnings.warn(
-            f"values differ between ranks, and the checkpoint has those of only one rank: "
-            f"{', '.join(names[:NAMED])}{more}. To keep all, put the rank into the name, such as "
-            'f"random-{rank}", or use a DTensor for the parts of a tensor',
-            stacklevel=2,
-        )
+def _pairs(hashes: bytes) -> Iterator[tuple[bytes, bytes]]:
+    for at in range(0, len(hashes), 2 * HASH_BYTES):
+        yield hashes[at : at + HASH_BYTES], hashes[at + HASH_BYTES : at + 2 * HASH_BYTES]
+
+
+def _unequal(ranks: Iterable[Mapping[Any, Any]]) -> set[Any]:
+    """The names that do not have one value on all ranks that have them."""
+    first: dict[Any, Any] = {}
+    return {
+        name
+        for of_rank in ranks
+        for name, value in of_rank.items()
+        if first.setdefault(name, value) != value
+    }
+
+
+def _is_sent(value: Any) -> bool:
+    return not isinstance(value, torch.Tensor) or value.numel() <= FEW or _is_random_state(value)
+
+
+def _is_portable(name: str, value: Any) -> bool:
+    """Whether it is a random state, or a measurement such as a time or a loss."""
+    if RANDOM_OR_TIME.search(name) or _is_random_state(value):
+        return True
+    if isinstance(value, torch.Tensor):
+        return bool(value.numel() == 1 and value.is_floating_point())
+    each = value if isinstance(value, (list, tuple)) else [value]
+    return all(isinstance(one, float) for one in each)
+
+
+def _is_random_state(value: Any) -> bool:
+    """Of PyTorch, of numpy, or of Python."""
+    if isinstance(value, torch.Tensor):
+        return bool(value.dtype == torch.uint8 and value.dim() == 1 and len(value) <= WHOLE_BYTES)
+    if not isinstance(value, tuple) or len(value) < 2:
+        return False
+    is_numpy = isinstance(value[0], str) and value[0] == "MT19937"
+    return is_numpy or (isinstance(value[1], tuple) and len(value[1]) == 625)
 
 
 def _loader_fields(state: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
@@ -147,6 +215,11 @@ def _parts(value: Any, depth: int) -> Iterator[Any]:
         yield len(value)
         for each in value[:: len(value) // SAMPLE + 1]:
             yield from _parts(each, depth - 1)
+    elif isinstance(value, deque):
+        yield from _parts(list(value), depth)
+    elif isinstance(value, (set, frozenset)):
+        # Equal sets can have different orders.
+        yield len(value), _hash(repr(sorted(repr(one) for one in value if type(one) in (int, str))))
     elif isinstance(value, Mapping):
         yield len(value)
         for key in sorted(islice(value, SAMPLE), key=str):

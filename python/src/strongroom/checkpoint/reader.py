@@ -9,11 +9,12 @@ from contextlib import closing
 from typing import Any
 
 from torch.distributed.checkpoint.filesystem import FileSystemReader
+from torch.distributed.checkpoint.metadata import Metadata
 from torch.distributed.checkpoint.planner import LoadItemType, LoadPlan, LoadPlanner, ReadItem
 from torch.futures import Future
 
 from strongroom import checkpoint
-from strongroom.checkpoint import lineage, ranges, tensors
+from strongroom.checkpoint import lineage, ranges, rank_values, tensors
 from strongroom.checkpoint.ranges import Limits, Range
 from strongroom.checkpoint.streams import OneRange, Store
 from strongroom.client import Client
@@ -25,6 +26,8 @@ class Reader(FileSystemReader):
     """
 
     fs: Any
+    _noted: dict[str, Any] | None = None
+    """Where the checkpoint has the values of single ranks."""
 
     def __init__(self, path: str, *, client: Client | None = None, **options: Any) -> None:
         super().__init__(str(path), **options)
@@ -41,6 +44,12 @@ class Reader(FileSystemReader):
     def validate_checkpoint_id(cls, checkpoint_id: str | os.PathLike[str]) -> bool:
         return Store.validate_checkpoint_id(checkpoint_id)
 
+    def set_up_storage_reader(
+        self, metadata: Metadata, is_coordinator: bool, *args: Any, **kwargs: Any
+    ) -> None:
+        super().set_up_storage_reader(metadata, is_coordinator, *args, **kwargs)
+        self._noted = getattr(metadata, rank_values.ATTRIBUTE, None)
+
     def prepare_local_plan(self, plan: LoadPlan) -> LoadPlan:
         """Each rank reads `.metadata` by itself. The name of a file tells which save it found."""
         first = next((stored.relative_path for stored in self.storage_data.values()), "")
@@ -51,17 +60,29 @@ class Reader(FileSystemReader):
         for place, first in (plan.storage_data for plan in plans if plan.storage_data):
             if saves.setdefault(place, first) != first:
                 raise RuntimeError(f"{place} was replaced while the ranks read it. Load it again")
-        return plans
+        return [
+            dataclasses.replace(plan, storage_data=(rank, len(plans)))
+            for rank, plan in enumerate(plans)
+        ]
 
     def read_data(self, plan: LoadPlan, planner: LoadPlanner) -> Any:
+        limits = Limits(checkpoint.REQUEST_BYTES, checkpoint.REQUEST_ITEMS, checkpoint.REQUESTS)
+        own = {}
+        if self._noted:
+            rank, ranks = plan.storage_data
+            names = {item.storage_index.fqn for item in plan.items}
+            rank_values.check(self.path, self._noted, ranks, names)
+            own = rank_values.read(self.client, self.path, self._noted, rank, ranks, limits)
         # With another sharding, several items need parts of the same stored range.
         items: dict[Range, list[ReadItem]] = defaultdict(list)
         for item in plan.items:
+            if packed := own.get(item.storage_index.fqn):
+                rank_values.deliver(packed, item, planner)
+                continue
             stored = self.storage_data[item.storage_index]
             file, checksum = self.path / stored.relative_path, getattr(stored, "crc32", None)
             items[Range(file, stored.offset, stored.length, checksum)].append(item)
         in_order = sorted(items, key=lambda each: (each.file, each.offset))
-        limits = Limits(checkpoint.REQUEST_BYTES, checkpoint.REQUEST_ITEMS, checkpoint.REQUESTS)
         store = self.fs
         try:
             with closing(ranges.read(self.client, in_order, limits)) as contents:

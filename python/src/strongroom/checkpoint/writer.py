@@ -24,7 +24,15 @@ from torch.distributed.checkpoint.storage import WriteResult
 from torch.futures import Future
 
 from strongroom import checkpoint
-from strongroom.checkpoint import archives, commit, copies, lineage, metadata_file, retention
+from strongroom.checkpoint import (
+    archives,
+    commit,
+    copies,
+    lineage,
+    metadata_file,
+    rank_values,
+    retention,
+)
 from strongroom.checkpoint.location import Location, locate
 from strongroom.checkpoint.streams import Memory, Store, Uploads
 from strongroom.client import Client
@@ -135,7 +143,8 @@ class Writer(FileSystemWriter):
             stored.crc32 = checksums[stored.offset, stored.length]
         if isinstance(state := getattr(planner, "state_dict", None), Mapping):
             # Results are all that PyTorch sends to the coordinator once the writer sees the values.
-            results.append(WriteResult(MetadataIndex(""), 0, copies.summarize(state)))
+            summary = copies.summarize(state, is_coordinator=self._running.save is not None)
+            results.append(WriteResult(MetadataIndex(""), 0, summary))
         done = Future()
         done.set_result(results)
         return done
@@ -143,7 +152,9 @@ class Writer(FileSystemWriter):
     def finish(self, metadata: Metadata, results: list[list[WriteResult]]) -> None:
         memory, save = Memory(self.client), self._save
         summaries = list(map(_summary, results))
-        copies.compare(save.place, summaries, metadata.state_dict_metadata)
+        differing = copies.compare(save.place, summaries, metadata.state_dict_metadata)
+        values = [each.values for each in summaries]
+        of_ranks = rank_values.save(self.client, save.place, metadata, differing, values)
         results = [[each for each in of_rank if not _is_summary(each)] for of_rank in results]
         super(Writer, self._step(memory)).finish(metadata, results)
         for index in _items(metadata):
@@ -156,7 +167,7 @@ class Writer(FileSystemWriter):
             (each.relative_path, each.offset, each.length)
             for each in metadata.storage_data.values()
         )
-        prepared = commit.prepare(self.client, save, files, memory.content)
+        prepared = commit.prepare(self.client, save, files | of_ranks, memory.content)
         self._publish(prepared.content)
         commit.conclude(self.client, prepared, self.keep, checkpoint.ABANDONED)
 
@@ -201,8 +212,9 @@ def _is_summary(result: WriteResult) -> bool:
     return isinstance(result.storage_data, copies.Summary)
 
 
-def _summary(results: list[WriteResult]) -> copies.Summary | None:
-    return next((each.storage_data for each in results if _is_summary(each)), None)
+def _summary(results: list[WriteResult]) -> copies.Summary:
+    found = (each.storage_data for each in results if _is_summary(each))
+    return next(found, None) or copies.summarize({}, is_coordinator=False)
 
 
 def _items(metadata: Metadata) -> Iterator[MetadataIndex]:
