@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 import pytest
 import torch
 from indexing import index
+from local_disk import confined, files_with
 
 from strongroom import Client, Mixture
 from strongroom.order import Permutation
@@ -29,6 +30,8 @@ LENGTH = 97
 """One sample is left over with steps of 4, 8, 12 and 16."""
 CHECKPOINT_STEPS = 5
 DEADLINE = 900
+SAMPLES = rb"text \d|\d\d\n\d\d\n|" + re.escape(bytes(range(50)))
+"""The plaintext of the objects, the lines and the tokens."""
 
 RECORDER = """
 import json, os, signal
@@ -151,6 +154,8 @@ def test_a_killed_run_resumes_on_other_ranks(
 
     before = run(first, tmp_path, "first", killed_at)
     after = run(second, tmp_path, "second")
+    # A comment of the program shows a sample.
+    assert files_with(tmp_path, SAMPLES) == [tmp_path / "task.py"]
 
     lost = [step for step in before if step[0].is_training]
     assert len(lost) == killed_at - 1
@@ -192,7 +197,7 @@ def run(launch: Launch, folder: Path, name: str, killed_at: int = 0) -> list[Ste
     """The steps that a program took. All ranks must have taken the same number."""
     (folder / "train.py").write_text(code_of(launch.section))
     common = {
-        **os.environ,
+        **confined(folder),
         "RECORDS": name,
         "KILLED_AT": str(killed_at),
         "ACCELERATE_USE_CPU": "true",
