@@ -69,6 +69,10 @@ def test_checkpoints_without_a_sequence_come_first_by_their_numbers(
         assert latest(RUN, client=s3) == f"{RUN}/step-950"
     save(store, s3, "step-1050")
     assert latest(RUN, client=s3) == f"{RUN}/step-1050"
+    store.now += 1
+    put_golden(store, "step-2000")
+    with pytest.raises(ValueError, match="step-2000 has no sequence, but a higher number"):
+        latest(RUN, client=s3)
 
 
 @pytest.mark.parametrize("old", [False, True])

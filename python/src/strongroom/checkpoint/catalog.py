@@ -86,6 +86,12 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
         )
     older = found.checkpoints[found.checkpoints.index(newest) + 1 :] if newest else []
     if newest and (rival := retention.rival(newest, older)):
+        own = stored(client, newest.place / METADATA) if newest.head else None
+        if own and rival.stored and rival.stored.uploaded > own.uploaded:
+            raise ValueError(
+                f"{rival.place} has no sequence, but a higher number and a later date than "
+                f"{newest.place}. Give `Reader` the address of the checkpoint to resume from"
+            )
         faults.append(
             f"{rival.place} has no sequence, and counts as older than {newest.place}. "
             "If it is the newer one, give its address to `Reader`"
