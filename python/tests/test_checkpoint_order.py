@@ -265,6 +265,19 @@ def test_latest_refuses_to_pass_over_a_newer_nested_checkpoint(store: Store, s3:
     assert latest(RUN, client=s3) == f"{RUN}/step-1"
 
 
+@pytest.mark.parametrize("inner", ["stage-2", "llama-8b", "rank-0"])
+def test_another_run_or_a_part_may_have_its_folder_inside(
+    store: Store, s3: Client, inner: str
+) -> None:
+    for name in ("step-0", f"{inner}/step-1"):
+        save(store, s3, name)
+    with pytest.raises(ValueError, match=f"{inner}/step-1 is a checkpoint"):
+        latest(RUN, client=s3)
+    for name in ("step-2", f"{inner}/step-2"):
+        save(store, s3, name)
+    assert latest(RUN, client=s3) == f"{RUN}/step-2"
+
+
 @pytest.mark.parametrize("lost", [0, 1])
 def test_latest_fails_if_no_checkpoint_is_whole(store: Store, s3: Client, lost: int) -> None:
     """Method: the `.metadata` or a data file is empty."""

@@ -302,12 +302,16 @@ def _newer_nested(
     client: Client, newest: Checkpoint, others: list[Location]
 ) -> Iterator[tuple[Location, datetime]]:
     """Such as `step-300/model` beside `step-0`. But if `newest` has a `model` too, then that is a
-    part of each save, and the save of `step-300` has not ended.
+    part of each save, and the save of `step-300` has not ended. And once the run has left step 0,
+    `stage-2/step-300` belongs to another run, or to a part with a folder of its own.
     """
+    has_begun = any(lineage.progress(newest.place).step)
     for other in others:
         if not lineage.progress(other).step:
             continue
         for place, uploaded in _nested(client, other):
+            if has_begun and retention.series(place) == retention.series(newest.place):
+                break
             part = place.key[len(other.prefix) :]
             if not part or stored(client, newest.place / part / METADATA):
                 continue
