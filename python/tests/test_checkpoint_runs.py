@@ -30,6 +30,11 @@ HISTORIES = {
     "no resume in one process": ("step-90 step-10 step-20 step-100", "step-90 step-100"),
     "sweep": ("lr-1-step-5 lr-2-step-6 lr-1-step-7 lr-2-step-8", "lr-1-step-7 lr-2-step-8"),
     "sweep without a word": ("m-8b-10 m-8b-20 m-70b-30 m-70b-40", "m-8b-20 m-70b-40"),
+    "steps as a setting": (
+        "timestep-5-step-1 timestep-5-step-2 timestep-9-step-1 timestep-9-step-2",
+        "timestep-5-step-2 timestep-9-step-2",
+    ),
+    "epoch behind the step": ("step-1-epoch-0 step-2-epoch-1", "step-2-epoch-1"),
     "seeds": ("step-1-s1 step-2-s1 step-1-s2 step-2-s2", "step-2-s1 step-2-s2"),
     "epochs": ("epoch-1-step-9 epoch-2-step-1 epoch-2-step-2", "epoch-2-step-2"),
     "losses": ("step-1-loss-0.9 step-2-loss-0.4 best-0.9 best-0.4", "step-2-loss-0.4 best-0.4"),

@@ -67,8 +67,10 @@ def this_process() -> Process:
 def progress(place: Location) -> Progress:
     """The step follows a word that says so. Otherwise it is a date, or the last whole number."""
     name = place.name
-    counter = _COUNTER.search(name)
-    if counter:
+    if counters := list(_COUNTER.finditer(name)):
+        # Of `warmup-step-5-step-100`, the first number is a setting.
+        steps = [each for each in counters if not each["carries"]]
+        counter = counters[0] if counters[0]["carries"] else steps[-1]
         begin, carries = counter.end(), bool(counter["carries"])
     elif date := _DATE.search(name):
         begin, carries = date.start(), True
