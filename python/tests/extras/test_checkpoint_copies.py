@@ -14,6 +14,7 @@ import torch.distributed.checkpoint as dcp
 from checkpoints import RUN
 from fake import Store
 from thread_ranks import Group, on_ranks, use_threads
+from torch.testing._internal.distributed.fake_pg import FakeStore
 from torchdata.stateful_dataloader import StatefulDataLoader
 
 from strongroom import client
@@ -147,6 +148,17 @@ def test_other_small_values_load_only_on_as_many_ranks() -> None:
     ):
         load([state(9)])
     assert load([{"step": 0}]) == [{"step": 5}]
+
+
+def test_a_rank_that_loads_alone_gets_its_own_values() -> None:
+    save([{"seed": 10 + rank} for rank in range(3)])
+    state = {"seed": 0}
+    torch.distributed.init_process_group("fake", store=FakeStore(), rank=2, world_size=3)
+    try:
+        dcp.load(state, storage_reader=Reader(PLACE), no_dist=True)
+    finally:
+        torch.distributed.destroy_process_group()
+    assert state == {"seed": 12}
 
 
 def test_a_cached_plan_keeps_no_values_of_an_earlier_save() -> None:

@@ -8,6 +8,7 @@ from collections import defaultdict
 from contextlib import closing
 from typing import Any
 
+import torch.distributed as dist
 from torch.distributed.checkpoint.filesystem import FileSystemReader
 from torch.distributed.checkpoint.metadata import Metadata
 from torch.distributed.checkpoint.planner import LoadItemType, LoadPlan, LoadPlanner, ReadItem
@@ -70,6 +71,9 @@ class Reader(FileSystemReader):
         own = {}
         if self._noted:
             rank, ranks = plan.storage_data
+            if ranks == 1 and dist.is_available() and dist.is_initialized():
+                # With `no_dist=True`, each rank of the job loads by itself.
+                rank, ranks = dist.get_rank(), dist.get_world_size()
             names = {item.storage_index.fqn for item in plan.items}
             rank_values.check(self.path, self._noted, ranks, names)
             own = rank_values.read(self.client, self.path, self._noted, rank, ranks, limits)
