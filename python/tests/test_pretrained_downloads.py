@@ -60,6 +60,17 @@ def test_a_class_gets_only_what_it_needs(
     assert from_pretrained(kind, ADDRESS, **options) == {*SMALL, *weights}
 
 
+@pytest.mark.parametrize(("name", "module"), [("Own", "transformers.a"), ("ActionTokenizer", "a")])
+def test_a_class_of_the_program_gets_the_weights_that_it_has_saved(
+    store: Store, name: str, module: str
+) -> None:
+    saved = {"model.safetensors", "codebook.pt", "vision/model.safetensors"}
+    for file in saved:
+        store.put("runs", f"a/{file}", b"{}")
+    base = type("Base", (Pipeline,), {"__module__": module})
+    assert from_pretrained(type(name, (base,), {"__module__": "__main__"}), ADDRESS) == saved
+
+
 RANK = """
 import sys
 from strongroom.huggingface import from_pretrained

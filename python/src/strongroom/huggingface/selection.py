@@ -43,9 +43,11 @@ def needed(model_class: Any, names: Collection[str], options: Mapping[str, Any])
         path = PurePosixPath(name)
         if not TRAINING.fullmatch(str(path.relative_to(top) if top in path.parents else path)):
             (weights if WEIGHTS.fullmatch(_plain(path)) else files).add(path)
+    # A class of the program may read any file that it has saved.
+    has_known_base = any(map(_is_of_hugging_face, getattr(model_class, "__mro__", ())))
     if options.get("gguf_file"):
         weights &= {top / options["gguf_file"]}
-    elif not is_model(model_class):
+    elif has_known_base and not is_model(model_class):
         weights = set()
     elif _is_of_hugging_face(model_class) and not any(it.suffix == ".py" for it in files):
         weights = {it for it in weights if it.parent == top}
@@ -82,5 +84,4 @@ def _plain(path: PurePosixPath) -> str:
 
 
 def _is_of_hugging_face(model_class: Any) -> bool:
-    modules = (it.__module__ for it in getattr(model_class, "__mro__", ()))
-    return any(module.startswith(("transformers.", "peft.")) for module in modules)
+    return getattr(model_class, "__module__", "").startswith(("transformers.", "peft."))
