@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import signal
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -239,6 +240,29 @@ def test_a_save_replaces_no_checkpoint_of_a_run_beside_it(store: Store) -> None:
     with pytest.raises(FileExistsError, match="checkpoint-4 belongs to another run"):
         run.train()
     assert steps(store) == {2, 4}
+
+
+@pytest.mark.parametrize("step", [3, 4])
+def test_a_save_of_another_run_that_was_unfinished_at_the_start_stays(
+    store: Store, step: int
+) -> None:
+    trainer(max_steps=step, save_steps=step).train()
+    finished = dict(store.objects)
+    store.objects.clear()
+    manifest = b'{"files": {"trainer_state.json": null}}'
+    store.put("runs", f"a/checkpoint-{step}/{MANIFEST}", manifest)
+
+    class Other(transformers.TrainerCallback):
+        def on_step_begin(self, args: Any, state: Any, *_: Any, **__: Any) -> None:
+            if state.global_step == 2:
+                for path, body in finished.items():
+                    store.put("runs", path.removeprefix("runs/"), body)
+
+    run = trainer(max_steps=4, save_total_limit=1)
+    run.add_callback(Other())
+    with pytest.raises(FileExistsError) if step == 4 else nullcontext():
+        run.train()
+    assert finished.items() <= store.objects.items()
 
 
 def test_the_last_model_does_not_pass_for_a_lost_best_one(store: Store) -> None:

@@ -28,6 +28,8 @@ class RunFolder:
     def __init__(self, client: Client, place: Location) -> None:
         self._client, self.place = client, place
         self._line: set[int] = set()
+        self._unfinished: set[int] = set()
+        """Those of the line that another run may still be saving."""
         self._newest = 0
         self._damaged: dict[int, str] = {}
         """The checkpoints beyond the newest complete one, each with a file that it lacks."""
@@ -47,6 +49,7 @@ class RunFolder:
                 _log.warning("%s is skipped: it lacks %s", folder.place, self._damaged[step])
             elif folder.has_manifest and folder.files.keys() <= set(folder.lacking):
                 self._line.add(step)
+                self._unfinished.add(step)
         return self._newest
 
     def begin(self, start: str | None, step: int, record: dict[str, Any]) -> None:
@@ -71,7 +74,9 @@ class RunFolder:
     def claim(self, step: int) -> dict[str, Any]:
         """Adds a checkpoint to the line before it is saved. Returns its record."""
         place = self.checkpoint(step)
-        if step not in self._line and is_complete(StoredFolder(self._client, place)):
+        self._line -= {it for it in self._unfinished if self._is_complete(it)}
+        self._unfinished = {it for it in self._unfinished & self._line if it > step}
+        if step not in self._line and self._is_complete(step):
             raise FileExistsError(
                 f"{place} belongs to another run. Give each run an output_dir of its own"
             )
@@ -101,6 +106,9 @@ class RunFolder:
             if is_complete(StoredFolder(self._client, beside)):
                 return str(beside)
         return recorded
+
+    def _is_complete(self, step: int) -> bool:
+        return is_complete(StoredFolder(self._client, self.checkpoint(step)))
 
     def _steps(self) -> set[int]:
         self._client.expect_store()
