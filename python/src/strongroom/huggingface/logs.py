@@ -7,7 +7,6 @@ settings. So they get a folder in memory, and the package's client uploads its f
 from __future__ import annotations
 
 import re
-import shutil
 import sys
 import time
 import weakref
@@ -18,7 +17,7 @@ from pathlib import Path
 from strongroom.checkpoint.location import Location
 from strongroom.client import Client
 from strongroom.huggingface.scratch import scratch_folder
-from strongroom.upload import Upload
+from strongroom.upload import upload_file
 
 SHORTEST_PAUSE = 30
 """Seconds between two uploads while a run trains."""
@@ -53,7 +52,7 @@ class Logs:
             name, status = str(path.relative_to(self.local)), path.stat()
             if self._uploaded.get(path) == (version := (status.st_size, status.st_mtime_ns)):
                 continue
-            self._upload(path, self._place / name)
+            upload_file(self._client, path, *self._place / name)
             # TRL writes each table of completions once, and they would fill the memory.
             if name.startswith("completions/"):
                 path.unlink()
@@ -61,16 +60,6 @@ class Logs:
                 self._uploaded[path] = version
         now = time.monotonic()
         self._due = now + max(SHORTEST_PAUSE, PAUSE_PER_UPLOAD * (now - began))
-
-    def _upload(self, path: Path, file: Location) -> None:
-        upload = Upload(self._client, *file)
-        try:
-            with path.open("rb") as source:
-                shutil.copyfileobj(source, upload)
-            upload.finish()
-        except BaseException:
-            upload.abort()
-            raise
 
 
 @cache
