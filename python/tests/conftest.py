@@ -13,7 +13,7 @@ import pytest
 from fake import Store, serve
 from relays import NAME, Relay, relays_to
 
-from strongroom import Client, client, guard, outage, split_files
+from strongroom import Client, client, outage, shared_memory
 from strongroom.checkpoint import lineage
 from strongroom.gateways import balancer, connections, gateway
 
@@ -36,8 +36,7 @@ def store(monkeypatch: pytest.MonkeyPatch) -> Iterator[Store]:
     monkeypatch.setattr(client, "_without_batches", {})
     monkeypatch.setattr(client, "_reached", set())
     monkeypatch.setattr(client, "_defaults", WeakValueDictionary())
-    monkeypatch.setattr(split_files, "_by_split", {})
-    monkeypatch.setattr(guard, "_by_source", {})
+    monkeypatch.setattr(shared_memory, "_by_name", {})
     monkeypatch.setattr(lineage, "_process", lineage.Process())
     monkeypatch.setattr(outage, "LONGEST_PAUSE", 0.01)
     monkeypatch.setattr(outage, "FIRST_PAUSE", 0.01)

@@ -7,7 +7,7 @@ import time
 import pytest
 from indexing import index
 
-from strongroom import Lines, Objects, StaleIndexError, course, guard
+from strongroom import Lines, Objects, StaleIndexError, course, shared_memory
 from strongroom.index import build, catalog, coverage, opening
 from strongroom.index.kind import Folder
 from strongroom.index.renewal import renew_index
@@ -96,7 +96,7 @@ def test_a_resumed_run_goes_on_comparing_unless_an_earlier_release_began_it(stor
     del record["compares"]
     earlier = course.restored(Objects("corpus", "d"), record)
     assert len(earlier[:]) == 20 and course.record_of(earlier) == record
-    guard._by_source.clear()
+    shared_memory._by_name.clear()
     index("s3://corpus/d/", "objects")
     assert len(course.restored(Objects("corpus", "d"), record | {"compares": True})[:]) == 20
 

@@ -8,16 +8,12 @@ of a process and of its workers share what they know of states, in shared memory
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from multiprocessing.context import get_spawning_popen
-from multiprocessing.sharedctypes import RawArray
-from typing import Any
 
 from strongroom.errors import StaleIndexError
+from strongroom.shared_memory import shared_bytes
 
 NEW, RESUMED, RESUMED_UNCOMPARED = range(3)
 """A state says whether its run compares the index with the folder. Earlier releases did not."""
-
-_by_source: dict[str, _Stage] = {}
 
 
 class Guard:
@@ -29,7 +25,7 @@ class Guard:
     ) -> None:
         """`comparison` gets the numbers of the samples that are read, and the number of all."""
         self.refusal, self._comparison = refusal, comparison
-        self._stage = _stage_of(f"{source} {refusal}")
+        self._stage = shared_bytes(f"guard {source} {refusal}", 1)
 
     @property
     def compares(self) -> bool:
@@ -59,24 +55,3 @@ def after_reopening(old: Guard | None, new: Guard | None, *, had_reason: bool) -
     if is_stale or not (had_reason or (old and old.refusal)):
         raise new.refusal
     return None
-
-
-class _Stage:
-    def __init__(self, source: str, memory: Any) -> None:
-        self.source, self.memory = source, memory
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        # Only a process that is being started can get the memory itself.
-        memory = self.memory if get_spawning_popen() else None
-        return _stage_of, (self.source, memory, self.memory[0])
-
-
-def _stage_of(source: str, memory: Any = None, value: int = NEW) -> _Stage:
-    if source not in _by_source:
-        _by_source.setdefault(source, _Stage(source, memory or RawArray("B", 1)))
-    stage = _by_source[source]
-    # A spawned worker may have made the same source while it imported the program.
-    stage.memory = memory or stage.memory
-    if value != NEW and stage.memory[0] == NEW:
-        stage.memory[0] = value
-    return stage

@@ -3,26 +3,25 @@
 Up to release 0.5 a source was split as a whole, and a pattern may have selected other files in 0.4.
 Only a loaded state tells that a run began so. All parts must then change over, or validation would
 get samples of training. A program may make each part from a source of its own, and workers may load
-the state. So equal splits of a process and of its workers share one `SplitFiles`, in shared memory.
+the state. So equal splits of a process and of its workers share the memory of their `SplitFiles`.
 It never changes back.
 """
 
 from __future__ import annotations
 
 import json
-from multiprocessing.context import get_spawning_popen
-from multiprocessing.sharedctypes import RawArray
 from typing import Any
 
-TRAINING_READ, VALIDATION_READ, HAS_PIN, PIN = range(4)
-PIN_BYTES = 124
+from strongroom.shared_memory import shared_bytes
 
-_by_split: dict[str, SplitFiles] = {}
+PIN_BYTES = 124
+TRAINING_READ, VALIDATION_READ, HAS_PIN = range(PIN_BYTES, PIN_BYTES + 3)
+"""They follow the pin, which must be complete before its flag is set."""
 
 
 class SplitFiles:
-    def __init__(self, split: str, memory: Any) -> None:
-        self._split, self._memory = split, memory
+    def __init__(self, split: str) -> None:
+        self._shared = shared_bytes(f"split {split}", HAS_PIN + 1)
 
     @property
     def are_earlier(self) -> bool:
@@ -30,7 +29,7 @@ class SplitFiles:
 
     def pin(self) -> Any:
         """Of the earlier files. A part may ask late, when the folder has further files."""
-        return json.loads(bytes(self._memory[PIN:])) if self.are_earlier else None
+        return json.loads(bytes(self._memory[:PIN_BYTES])) if self.are_earlier else None
 
     def note_read(self, is_held: bool) -> None:
         if not self.are_earlier:
@@ -42,21 +41,17 @@ class SplitFiles:
 
     def change(self, pin: Any) -> None:
         if not self.are_earlier:
-            self._memory[PIN:] = json.dumps(pin).encode().ljust(PIN_BYTES)
+            self._memory[:PIN_BYTES] = json.dumps(pin).encode().ljust(PIN_BYTES)
             self._memory[HAS_PIN] = 1
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        pin = self.are_earlier and (self.pin() or True)
-        # Only a process that is being started can get the memory itself.
-        return files_of, (self._split, self._memory if get_spawning_popen() else None, pin)
+    @property
+    def _memory(self) -> Any:
+        return self._shared.memory
 
 
-def files_of(split: str, memory: Any = None, pin: Any = None) -> SplitFiles:
-    if split not in _by_split:
-        _by_split.setdefault(split, SplitFiles(split, memory or RawArray("B", PIN + PIN_BYTES)))
-    files = _by_split[split]
-    # A spawned worker may have made the same split while it imported the program.
-    files._memory = memory or files._memory
+def files_of(split: str, _memory: None, pin: Any) -> SplitFiles:
+    """The pickles of release 0.5 call this."""
+    files = SplitFiles(split)
     if pin:
-        files.change(None if pin is True else pin)
+        files.change(pin)
     return files

@@ -25,7 +25,7 @@ from strongroom.source import (
     reads_of,
     sample_bytes_of,
 )
-from strongroom.split_files import files_of
+from strongroom.split_files import SplitFiles
 
 S = TypeVar("S")
 
@@ -96,7 +96,7 @@ class Subset(Source[S]):
         self._validation, self._seed, self._by_file = rule
         self.follows_readers = source.follows_readers
         name = f"{type(given).__name__} {given.address or given.fingerprint}"
-        self._splits = given._splits or [files_of(f"{name} {rule.validation} {rule.seed}")]
+        self._splits = given._splits or [SplitFiles(f"{name} {rule.validation} {rule.seed}")]
 
     def __len__(self) -> int:
         return len(self._side)

@@ -122,8 +122,7 @@ def test_validation_follows_a_state_that_a_worker_loads(store, start):
     first = StatefulDataLoader(run, **WORKERS)
     assert next(iter(first)) == rest[:1]
     saved = first.state_dict()
-    strongroom.guard._by_source.clear()
-    strongroom.split_files._by_split.clear()
+    strongroom.shared_memory._by_name.clear()
 
     validation = StreamingDataset(HELD["part"](), 1, restart=True, shuffle=False)
     second = StatefulDataLoader(dataset("part"), multiprocessing_context=start, **WORKERS)

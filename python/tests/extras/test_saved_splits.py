@@ -96,7 +96,7 @@ def test_validation_follows_a_state_that_a_worker_loads(start):
     first = StatefulDataLoader(training, **options)
     assert next(iter(first)) == rest[:1]
     saved = first.state_dict()
-    strongroom.split_files._by_split.clear()
+    strongroom.shared_memory._by_name.clear()
 
     training, held = datasets("folders")
     second = StatefulDataLoader(training, multiprocessing_context=start, **options)
@@ -117,7 +117,7 @@ def test_later_files_do_not_move_validation(store):
     put(store, "0")
     pickled = pickle.dumps(held.samples)
     assert read(held) == validation
-    strongroom.split_files._by_split.clear()
+    strongroom.shared_memory._by_name.clear()
     assert set(pickle.loads(pickled)[:]) == set(validation)
 
 
@@ -130,7 +130,7 @@ def test_added_files_join_only_behind_the_others(store):
     assert sorted(read(training) + read(held)) == sorted(
         [*rest, *validation, "z/a0", "z/a1", "z/a2"]
     )
-    strongroom.split_files._by_split.clear()
+    strongroom.shared_memory._by_name.clear()
     put(store, "0")
     training, held = datasets("folders")
     training.load_state_dict(state)

@@ -15,7 +15,7 @@ from row_files import to_parquet
 from test_samples import shard
 
 import strongroom
-from strongroom import ChangedDataError, Mixture, Shards, Tokens, split_files
+from strongroom import ChangedDataError, Mixture, Shards, Tokens, shared_memory
 from strongroom.torch import StreamingDataset
 
 GOLDEN = Path(__file__).parents[1] / "golden"
@@ -81,7 +81,7 @@ def test_no_sample_is_lost_repeated_or_on_both_sides(store, kind, seed):
     for _ in range(3):
         folder.add()
     for is_last in (False, False, False, True):
-        split_files._by_split.clear()
+        shared_memory._by_name.clear()
         training, validation = folder.parts()
         samples = Mixture([(training, 1)]) if seed == 3 else training
         world = 1 if is_last else dice.randint(1, 3)
@@ -155,7 +155,7 @@ def test_a_run_of_release_0_5_keeps_both_sides(store, case, adds_file):
         return folder.numbers_in(it for batch in batches for it in batch)
 
     assert read(named[1]) == validation
-    split_files._by_split.clear()
+    shared_memory._by_name.clear()
     if adds_file:
         store.now += 1000
         store.put("corpus", f"web/!.{folder._ending}", folder._file(list(range(900, 920))))
