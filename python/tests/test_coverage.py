@@ -77,6 +77,17 @@ def test_no_epoch_of_a_large_folder_misses_a_file(store, large, kind, seed):
         del store.objects[f"corpus/d/{name}a.jsonl"]
 
 
+@pytest.mark.parametrize("part", [0, 1])
+def test_each_part_of_a_split_compares_the_whole_folder(store, large, part):
+    put(store, numbered(24))
+    index("s3://corpus/d/", "objects")
+    for name in numbered(23)[2::4]:
+        put(store, [f"{name}a"])
+        with pytest.raises(StaleIndexError, match=f"d/{name}a.jsonl is not in the index"):
+            Objects("corpus", "d").split(0.5)[part][:]
+        del store.objects[f"corpus/d/{name}a.jsonl"]
+
+
 def test_a_file_that_is_added_during_a_run_does_not_end_it(store, large):
     put(store, numbered(20))
     index("s3://corpus/d/", "objects")
@@ -111,7 +122,9 @@ def test_a_removed_file_is_refused_at_the_first_read(store, monkeypatch, kind, p
     samples = KINDS[kind]("corpus", "d")
     with pytest.raises(StaleIndexError, match="07.jsonl is in the index, but does not exist"):
         samples.read([0])
-    assert course.restored(samples, course.record_of(samples)).read([0])
+    record = course.record_of(samples)
+    del record["refused"]
+    assert course.restored(samples, record).read([0])
 
 
 @pytest.mark.parametrize("is_earlier", [False, True])

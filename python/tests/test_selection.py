@@ -132,6 +132,14 @@ def test_the_parts_of_a_refused_source_are_refused(store):
         check(samples, "would be read together")
 
 
+def test_a_state_from_before_the_first_read_lifts_no_refusal(store):
+    """A source may join a mixture late, and a job that fails there resumes by itself."""
+    put(store, "test/0 train/0")
+    mixture = Mixture([(Lines("corpus", "d/train"), 1), (Lines("corpus", "d"), {1000: 1})])
+    with pytest.raises(ValueError, match="would be read together"):
+        course.restored(mixture, course.record_of(mixture))
+
+
 @pytest.mark.parametrize("source", [Lines, Objects])
 def test_a_second_split_does_not_join_a_run(store, source):
     put(store, "train-0")

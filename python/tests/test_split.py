@@ -114,3 +114,37 @@ def test_a_state_of_the_other_kind_of_split_is_refused(store):
     put(store, "web/0.jsonl")
     record = json.loads(json.dumps(course.record_of(Lines("corpus", "web").split(0.1)[0])))
     assert course.restored(Lines("corpus", "web").split(0.1, by_file=False)[0], record) is None
+
+
+@pytest.mark.parametrize("source", [Lines, Objects])
+def test_a_run_cannot_resume_with_names_that_give_other_sides(store, source):
+    keys = [f"web/{folder}/{at}.jsonl" for folder in "ab" for at in range(10)]
+    for key in keys:
+        put(store, key)
+    training, _ = source("corpus", "web").split(0.25)
+    record = json.loads(json.dumps(course.record_of(training)))
+    assert course.restored(source("corpus", "web/*/*").split(0.25)[0], record)[:] == training[:]
+    with pytest.raises(ChangedDataError, match="Name the same folder"):
+        course.restored(source("corpus", keys).split(0.25)[0], record)
+
+
+def test_an_earlier_run_resumes_although_no_file_gives_a_sample(store):
+    for at in range(20):
+        put(store, f"web/{at}.jsonl", 1)
+    files = list(Lines("corpus", "web").files())
+    seed = next(it for it in range(100) if not sides_by_file(files, 0.05, it)[1])
+    earlier = Lines("corpus", "web").split(0.05, seed, by_file=False)
+    training, held = Lines("corpus", "web").split(0.05, seed)
+    with pytest.raises(ValueError, match="each part needs at least one"):
+        training.read([0])
+    assert course.restored(training, course.record_of(earlier[0]))[:] == earlier[0][:]
+    assert held[:] == earlier[1][:]
+
+
+def test_a_part_that_release_0_5_has_pickled_resumes_with_fewer_files(store):
+    put(store, "web/0.jsonl")
+    earlier, _ = Lines("corpus", "web").split(0.1, by_file=False)
+    put(store, "web/1.jsonl")
+    training, _ = Lines("corpus", "web").split(0.1, by_file=False)
+    training._splits = ()
+    assert course.restored(training, course.record_of(earlier))[:] == earlier[:]

@@ -5,7 +5,7 @@ record of the samples that the run was reading. From both, this module makes tho
 or carries the run over to what the program now wants.
 
     source      {"id": words, "at": address, "in": folder, "samples": number, "pin": its files,
-                 "joined": [epoch, position, source], "compares": true, for `guard`}
+                 "joined": [epoch, position, source], for `guard`: "compares" and "refused"}
     mixture     {"members": [source with "slot" and "marks", …], "former": […], "recipe": …}
 
 A record is JSON, and has no names: only digests.
@@ -27,6 +27,7 @@ from strongroom.grown import Grown, grown, latest
 from strongroom.guard import Guard
 from strongroom.mixture import Mixture
 from strongroom.recipe import Recipe, Stage
+from strongroom.samples import Objects
 from strongroom.source import Samples, Source, address_of, contents_of, short_digest, splits_of
 
 Record = dict[str, Any]
@@ -53,6 +54,8 @@ def record_of(samples: Samples[Any]) -> Record:
         record["pin"] = pin
     if any(guard.compares for guard in guards_of(samples)):
         record["compares"] = True
+    if any(guard.refuses for guard in guards_of(samples)):
+        record["refused"] = True
     if isinstance(samples, Grown):
         record["joined"] = [*samples.joined, record_of(samples.earlier)]
     return record
@@ -63,6 +66,9 @@ def restored(given: Samples[Any], record: Record) -> Samples[Any] | None:
     found = _restored(given, record)
     if found is not None and "recipe" not in record:
         for guard in guards_of(given):
+            if "refused" in record:
+                # The run had not yet read from this source.
+                guard.check()
             guard.resume(compares="compares" in record)
     return found
 
@@ -146,7 +152,8 @@ def earlier_forms(samples: Samples[Any]) -> Iterator[Samples[Any]]:
 def guards_of(samples: Samples[Any]) -> list[Guard]:
     if isinstance(samples, Mixture):
         return [guard for source in samples.sources for guard in guards_of(source)]
-    return latest(samples).guards() if isinstance(samples, Source) else []
+    guard = latest(samples)._guard if isinstance(samples, Source) else None
+    return [guard] if guard else []
 
 
 def identity(record: Record) -> Any:
@@ -191,9 +198,12 @@ def _matched(given: Mixture, record: Record) -> tuple[Mixture, list[int | None]]
             return found_by[way, address and short_digest(address)]
         if way == "id":
             return found_by[way, _words(source)[0]]
-        # The split of an earlier release may have more samples of the same files.
-        most = math.inf if splits_of(source) else len(source)
-        return [it for it in found_by[way, _folder(address)] if saved[it]["samples"] < most]
+        # In an earlier release, a split and `Objects` may have had more samples of the same files.
+        most = math.inf if splits_of(source) or isinstance(source, Objects) else len(source)
+        # At the top of a bucket, a record has the bucket's name in place of a folder.
+        is_at_top = _start(address).count("/") == 3
+        numbers = range(len(saved)) if is_at_top else found_by[way, _folder(address)]
+        return [it for it in numbers if saved[it].get("samples", math.inf) < most]
 
     sources, taken = list(given.sources), set()
     matches: list[int | None] = [None] * len(given.members)
@@ -277,8 +287,11 @@ def _marks(samples: Samples[Any], count: int | None) -> set[str]:
 
 def _folder(address: str) -> str:
     """Of the first file or pattern, without the bucket."""
-    start = re.split(r"[ *?[{]", address)[0]
-    return short_digest(start.rpartition("/")[0].split("/", 3)[-1])[:8]
+    return short_digest(_start(address).rpartition("/")[0].split("/", 3)[-1])[:8]
+
+
+def _start(address: str) -> str:
+    return re.split(r"[ *?[{]", address)[0]
 
 
 def _recipe(record: Record) -> Recipe:

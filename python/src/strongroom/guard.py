@@ -31,9 +31,13 @@ class Guard:
     def compares(self) -> bool:
         return self._comparison is not None and self._stage.memory[0] != RESUMED_UNCOMPARED
 
+    @property
+    def refuses(self) -> bool:
+        return self.refusal is not None and self._stage.memory[0] == NEW
+
     def check(self, indices: Sequence[int] = (), length: int = 1) -> None:
         """Before these samples are read."""
-        if self.refusal and self._stage.memory[0] == NEW:
+        if self.refusal and self.refuses:
             raise type(self.refusal)(*self.refusal.args)
         if self._comparison and self.compares:
             self._comparison(indices, length)

@@ -10,7 +10,7 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from fractions import Fraction
 
-from strongroom.interleaving import Interleaving
+from strongroom.interleaving import MASK, Interleaving
 from strongroom.part import Part
 
 
@@ -47,6 +47,11 @@ def sides_by_file(files: Iterable[tuple[str, int]], share: float, seed: int) -> 
     return _Kept(held), held
 
 
+def digest_of(held: Part) -> str:
+    """Of the names that have decided the sides. Empty if none have."""
+    return f" {held.digest:x}" if isinstance(held, _Held) else ""
+
+
 class _Held:
     """It notes only the files with a held sample, since a file may be a single sample."""
 
@@ -55,7 +60,7 @@ class _Held:
         self.starts, self.ends, self._keys = array("Q"), array("Q"), array("Q")
         self.earlier = array("Q", [0])
         """The held samples before each of these files, and then all of them."""
-        self.samples = 0
+        self.samples = self.digest = 0
         for name, count in files:
             key = Interleaving.key_of(f"split {seed} {name}")
             if held := self._turns.with_key(key).before(count):
@@ -63,6 +68,7 @@ class _Held:
                 self.ends.append(self.samples + count)
                 self._keys.append(key)
                 self.earlier.append(self.earlier[-1] + held)
+            self.digest = (self.digest + key * count * (2 * self.samples + 1)) & MASK
             self.samples += count
 
     def __len__(self) -> int:

@@ -109,10 +109,6 @@ class Source(ABC, Generic[S]):
     def _guard(self) -> Guard | None:
         return None
 
-    def guards(self) -> list[Guard]:
-        """Its own, or those of the sources that it is made of."""
-        return [self._guard] if self._guard else []
-
     def _guarded_reads(self, indices: Sequence[Any]) -> Reads[list[S | Undecodable]]:
         if guard := self._guard:
             guard.check(indices, len(self))

@@ -15,7 +15,13 @@ from strongroom.errors import ChangedDataError
 from strongroom.guard import Guard
 from strongroom.part import Part, Ranges
 from strongroom.reads import Reads
-from strongroom.sides import Within, _Side, even_sides, sides_by_file  # noqa: F401 - in pickles
+from strongroom.sides import (
+    Within,
+    _Side,  # noqa: F401 - in pickles
+    digest_of,
+    even_sides,
+    sides_by_file,
+)
 from strongroom.source import (
     Order,
     Ordering,
@@ -30,7 +36,7 @@ from strongroom.split_files import SplitFiles
 S = TypeVar("S")
 
 BY_FILE = "by file"
-"""It ends the fingerprint and the pin."""
+"""With the digest of the files' names, it ends the fingerprint and the pin."""
 
 
 class Rule(NamedTuple):
@@ -48,20 +54,34 @@ class Rule(NamedTuple):
             training, held = sides_by_file(source.files(), self.validation, self.seed)
         else:
             training, held = even_sides(len(source), self.validation, self.seed)
-        return Subset(given, source, self, training, False), Subset(given, source, self, held, True)
+        parts = (
+            Subset(given, source, self, training, False),
+            Subset(given, source, self, held, True),
+        )
+        for part in parts:
+            part._way = BY_FILE + digest_of(held)
+        return parts
 
 
 def split(source: Source[S], rule: Rule) -> tuple[Subset[S], Subset[S]]:
-    limit = len(source.within_files() if rule.by_file else source) if rule.is_count else 1
-    if not (0 < rule.validation < limit and all(parts := rule.parts(source))):
-        raise ValueError(
+    parts, refusal = _filled_parts(source, rule), _refusal(source, rule)
+    if parts is None:
+        too_few = (
             f"validation={rule.validation!r} of {len(source)} samples: it is a share below 1, or a "
             "number of samples, and each part needs at least one"
         )
+        # An earlier release may have found samples for both. Only its state lets them be read.
+        parts, refusal = _filled_parts(source, rule._replace(by_file=False)), refusal or too_few
+        if parts is None:
+            raise ValueError(too_few)
     for part in parts:
-        part._is_settled = False
-        part._refusal = _refusal(source, rule)
+        part._by_file, part._is_settled, part._refusal = rule.by_file, False, refusal
     return parts
+
+
+def _filled_parts(source: Source[S], rule: Rule) -> tuple[Subset[S], Subset[S]] | None:
+    limit = len(source.within_files() if rule.by_file else source) if rule.is_count else 1
+    return parts if 0 < rule.validation < limit and all(parts := rule.parts(source)) else None
 
 
 def _refusal(source: Source[Any], rule: Rule) -> str | None:
@@ -87,6 +107,7 @@ class Subset(Source[S]):
     _given: Source[S] | None = None
     """The source as it was split."""
     _by_file = False
+    _way = BY_FILE
     _is_settled = True
     """No state of another part changes it any more."""
     _refusal: str | None = None
@@ -108,7 +129,7 @@ class Subset(Source[S]):
     @property
     def fingerprint(self) -> str:
         rule = f"{self._validation}/{self._seed}/{self._is_held:d}"
-        return f"{self._whole.fingerprint}/split/{rule}" + f"/{BY_FILE}" * self._rule.by_file
+        return f"{self._whole.fingerprint}/split/{rule}" + f"/{self._way}" * self._rule.by_file
 
     @property
     def sample_bytes(self) -> int | None:
@@ -121,8 +142,10 @@ class Subset(Source[S]):
     def versions(self) -> dict[str, str]:
         return self._whole.versions()
 
-    def guards(self) -> list[Guard]:
-        return self._whole.guards()
+    @property
+    def _guard(self) -> Guard | None:
+        """With its own samples, each part compares all of the folder with the index."""
+        return self._whole._guard
 
     def reads(self, indices: Sequence[int]) -> Reads[list[S | Undecodable]]:
         if refusal := self._current()._refusal:
@@ -160,17 +183,24 @@ class Subset(Source[S]):
 
     def pin(self) -> Any:
         pin, rule = self._unsplit.pin(), self._rule
-        return pin and [pin, rule.validation, rule.seed, self._is_held, *[BY_FILE] * rule.by_file]
+        return pin and [pin, rule.validation, rule.seed, self._is_held, *[self._way] * rule.by_file]
 
     def pinned(self, pin: Any) -> Subset[S] | None:
-        by_file = pin[4:] == [BY_FILE]
+        by_file = len(pin) > 4
         is_same = tuple(pin[1:4]) == (self._validation, self._seed, self._is_held)
         if not is_same or (by_file and not self._rule.by_file):
             return None
         run = self._unsplit.pinned(pin[0])
         if run is not None and not by_file:
             self._split_as_a_whole(run)
-        return self._of(run, by_file=by_file)
+        found = self._of(run, by_file=by_file)
+        if found is not None and by_file and found._way != pin[4]:
+            raise ChangedDataError(
+                f"{self._unsplit.address or 'the list of keys'} has the files of the run, but "
+                "validation would get samples of training: a split depends on their keys below "
+                "the folder that is named. Name the same folder or list as the run did"
+            )
+        return found
 
     def unpinned(self, is_recorded: Callable[[Source[S]], bool]) -> Subset[S] | None:
         given = self._unsplit
@@ -221,9 +251,11 @@ class Subset(Source[S]):
 
     def _split_as_a_whole(self, run: Source[S]) -> None:
         """Changes all parts of this split over, for the state of an earlier release."""
-        given, rule, [files] = self._unsplit, self._rule, self._splits
-        if isinstance(given, Subset):
+        given, rule = self._unsplit, self._rule
+        # The pickles of earlier releases may share nothing. They are split as a whole already.
+        if isinstance(given, Subset) or not self._splits:
             return
+        [files] = self._splits
         if files.may_change(self._is_held):
             now = run.reopened() if run._is_earlier else given
             files.change((now if now and self._has_same_sides(run, now) else run).pin())

@@ -153,3 +153,11 @@ def test_a_trainer_may_train_anew(tmp_path):
     for _ in range(2):
         Streaming(model, arguments(tmp_path, max_steps=6, save_strategy="no")).train()
     assert model.read[:24] == model.read[24:]
+
+
+def test_a_source_that_joins_late_is_refused_at_the_first_batch(store):
+    for split in ("test", "train"):
+        store.put("corpus", f"d/{split}.jsonl", b"1\n")
+    late = Mixture([(Numbers(18), 1), (Lines("corpus", "d"), {1000: 1})])
+    with pytest.raises(ValueError, match="would be read together"):
+        next(iter(StreamingDataset(late, 1)))

@@ -129,3 +129,19 @@ def test_validation_follows_a_state_that_a_worker_loads(store, start):
     second.load_state_dict(saved)
     assert read(second) == rest[1:]
     assert read(DataLoader(validation, **WORKERS)) == held
+
+
+@pytest.mark.parametrize("folder", ["train", "train/", "train/*"])
+@pytest.mark.parametrize("is_split", [False, True])
+def test_a_saved_mixture_moves_to_another_bucket(store, folder, is_split):
+    def mixed(bucket, *, is_earlier):
+        for name in ("_SUCCESS", *"abcdefgh"):
+            store.put(bucket, f"train/{name}", b"")
+        source = Objects(bucket, folder, data_only=not is_earlier)
+        part = source.split(0.4, by_file=not is_earlier)[0] if is_split else source
+        return StreamingDataset(Mixture([(part, 1)], allow_changes=True), 1)
+
+    earlier, moved = mixed("first", is_earlier=True), mixed("second", is_earlier=False)
+    next(iter(earlier))
+    moved.load_state_dict(earlier.state_dict())
+    assert read(moved) == read(earlier)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import Any, NamedTuple
 
+from strongroom.course import guards_of
 from strongroom.cursor import Cursor, Loop
 from strongroom.mixture import Mixture
 from strongroom.share import Share
@@ -57,5 +58,8 @@ def check_new_run(samples: Samples[Any], share: Share) -> None:
     """A run that has loaded a state goes on as it began, and is not checked."""
     if isinstance(samples, Mixture):
         samples.check_sources()
+        # A source may be first read late in the run.
+        for guard in guards_of(samples):
+            guard.check()
         if share.drop_last:
             samples.check_dropping(share.step)
