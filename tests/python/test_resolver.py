@@ -248,15 +248,14 @@ def test_the_reason_is_the_first_operators(taken):
     assert "first operator's reason: first" in a.run(f"{erase} --reason other", **SECOND)
 
 
-def test_uploads_in_other_parts_are_compared_or_named(tmp_path):
+def test_uploads_in_other_parts_are_named_and_not_added(tmp_path):
     record, other = (random.Random(seed).randbytes(11 << 20) for seed in (1, 2))
     uploads = {
         "record": (record, 8, "CRC32"),
         "in-one-part": (record, 16, "CRC32"),
         "in-smaller-parts": (record, 5, "CRC32"),
-        "unknown": (record, 6, "SHA1"),
-        "other-crc": (other, 5, "CRC32"),
-        "other-etag": (other, 8, "SHA1"),
+        "no-crc": (record, 6, "SHA1"),
+        "other": (other, 5, "CRC32"),
     }
     with contextlib.closing(Hall("hall-a", tmp_path, "SECRET", False)) as a:
         a.s3.create_bucket(Bucket="corpus")
@@ -264,21 +263,23 @@ def test_uploads_in_other_parts_are_compared_or_named(tmp_path):
             config = TransferConfig(multipart_threshold=part << 20, multipart_chunksize=part << 20)
             extra = {"ChecksumAlgorithm": algorithm}
             a.s3.upload_fileobj(io.BytesIO(body), "corpus", key, extra, Config=config)
+        at = {"Bucket": "corpus", "Key": "by-reference"}
+        at["UploadId"] = a.s3.create_multipart_upload(**at)["UploadId"]
+        parts = []
+        for number, span in enumerate((f"0-{(8 << 20) - 1}", f"{8 << 20}-{len(record) - 1}"), 1):
+            source = {"CopySource": "corpus/no-crc", "CopySourceRange": f"bytes={span}"}
+            part = a.s3.upload_part_copy(**at, **source, PartNumber=number)["CopyPartResult"]
+            parts.append({"PartNumber": number, "ETag": part["ETag"]})
+        a.s3.complete_multipart_upload(**at, MultipartUpload={"Parts": parts})
+        twins = ("in-one-part", "in-smaller-parts", "no-crc", "by-reference")
+
         (tmp_path / "order.txt").write_text("record")
-        erase, twins = f"{BEGIN} order.txt", ("in-one-part", "in-smaller-parts")
-        others = {"record": "listed", "unknown": "same_length"}
-        assert fates(a.json(f"{erase} --dry-run")["names"]) == others | dict.fromkeys(
-            twins, "equal"
-        )
-        widened = fates(a.json(f"{erase} --dry-run --with-related")["names"])
-        assert {key for key, fate in widened.items() if fate in GOES} == {"record", *twins}
-        for key in twins:
-            a.s3.delete_object(Bucket="corpus", Key=key)
-        asked = a.json(f"{erase} --after 1h")
+        asked = a.json(f"{BEGIN} order.txt --with-related --after 1h")
+        assert fates(asked["names"]) == {"record": "listed"} | dict.fromkeys(twins, "same_length")
         a.run(asked["command"], **SECOND)
         end_waiting_time(a)
         finish(a)
         verified, findings = receipt(a)
-        assert keys(a, "corpus") == {"unknown", "other-crc", "other-etag"}
+        assert keys(a, "corpus") == {*twins, "other"}
         assert {it["outcome"] for it in findings.values()} == {"not_checked"}
-        assert "STAYS: same length, not compared: corpus/unknown" in verified
+        assert all(f"STAYS: may have the same bytes: corpus/{it}," in verified for it in twins)

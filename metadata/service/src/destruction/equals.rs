@@ -1,11 +1,12 @@
 //! Finds objects by their bytes: those with a listed sum, and those that are equal to a record without being its copy, such as
 //! its source, its former name or a second upload. It also finds the keys that are spelled almost like a record's, and the
-//! objects that are as long as a record and cannot be compared with it.
+//! objects that may be records ([`doubts`](super::doubts)).
 //!
 //! No index leads to them, so the search walks through buckets. One walk serves any number of records.
 
 use super::Destructions;
-use crate::objects::fingerprint::{DigestKinds, Fingerprint};
+use super::doubts::Doubts;
+use crate::objects::fingerprint::Fingerprint;
 use crate::transfers::held_requests::sums_of;
 use crate::transfers::outgoing_requests::Subject;
 use messages::metadata::MetadataError;
@@ -15,20 +16,17 @@ use metadata_state::queries::erasure::equals::{Candidate, WalkPosition, Wanted, 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::folded_name::fold;
-use types::{Attributes, BucketId, ObjectKey, TenantId, VersionId};
+use types::{Attributes, BucketId, ObjectKey, VersionId};
 
 /// What a search looks for.
 #[derive(Clone, Default)]
 pub(super) struct Sought {
     wanted: Arc<Wanted>,
     versions: Vec<Subject>,
-    /// Places in `versions`, by each ETag and digest.
+    /// Places in `versions`, by each ETag and hash.
     by_mark: BTreeMap<String, Vec<usize>>,
     by_id: BTreeMap<VersionId, Vec<usize>>,
-    /// Places in `groups`.
-    by_length: BTreeMap<(TenantId, u64), BTreeMap<DigestKinds, usize>>,
-    /// The places of records with one length and the same kinds of digests. An object is compared with all of them or none.
-    groups: Vec<BTreeSet<u32>>,
+    pub(super) doubts: Doubts,
     sums: BTreeSet<ListedSum>,
     /// The length tells the algorithm.
     sum_lengths: BTreeSet<usize>,
@@ -38,8 +36,8 @@ pub(super) struct Match {
     pub(super) object: Candidate,
     /// The places of the records that it equals.
     pub(super) records: BTreeSet<u32>,
-    /// If it equals none: the groups of records that it may equal.
-    pub(super) uncompared: Vec<usize>,
+    /// The groups of records that it may be, and its first ETag.
+    pub(super) doubts: (Vec<usize>, String),
     pub(super) sums: Vec<ListedSum>,
     is_source: bool,
 }
@@ -77,7 +75,7 @@ impl Destructions {
                 matches.push(Match {
                     object,
                     records: BTreeSet::new(),
-                    uncompared: Vec::new(),
+                    doubts: Default::default(),
                     sums: Vec::new(),
                     is_source: false,
                 });
@@ -92,7 +90,7 @@ impl Destructions {
                 Err(MetadataError::RowDamaged | MetadataError::NoSuchBucket) => continue,
                 attributes => attributes?,
             };
-            let (mut records, mut uncompared) = (BTreeSet::new(), Vec::new());
+            let (mut records, mut doubts) = (BTreeSet::new(), Vec::new());
             let length = (object.tenant, object.head.length.get());
             if sought.wanted.lengths.contains(&length) {
                 let name = (object.bucket, &object.key);
@@ -102,22 +100,18 @@ impl Destructions {
                     own => own?,
                 };
                 records = sought.records_in(&object, &attributes, &own);
-                // A record's rewritten shard still has its first ETag.
-                let is_known = sought.with_mark(attributes.first_etag()).next().is_some();
-                if records.is_empty() && !is_known {
-                    uncompared = sought.uncompared(length, &own);
-                }
+                doubts = sought.doubts_about(&object, &attributes, &own);
             }
             let sums = sought.listed(&object, &sums_of(&attributes));
             unknown += u64::from(sums.is_none());
             let sums = sums.unwrap_or_default();
-            let is_like_a_record = !records.is_empty() || !uncompared.is_empty();
+            let is_like_a_record = !records.is_empty() || !doubts.is_empty();
             if is_like_a_record || !sums.is_empty() || !object.spelled_like.is_empty() {
                 matches.push(Match {
                     is_source: object.copies.iter().any(|it| sought.by_id.contains_key(it)),
                     object,
                     records,
-                    uncompared,
+                    doubts: (doubts, attributes.first_etag().to_owned()),
                     sums,
                 });
             }
@@ -164,22 +158,15 @@ impl Sought {
             wanted
                 .lengths
                 .extend(it.tenant.map(|tenant| (tenant, it.record.length)));
-            if let Some((tenant, own)) = it.tenant.zip(it.fingerprint.as_ref()) {
-                let groups = self.by_length.entry((tenant, it.record.length));
-                let group = *groups
-                    .or_default()
-                    .entry(own.kinds())
-                    .or_insert(self.groups.len());
-                if group == self.groups.len() {
-                    self.groups.push(BTreeSet::new());
-                }
-                self.groups[group].insert(it.at.1);
+            // Release 0.5.0 has noted only the sums.
+            let own = (it.fingerprint.clone()).unwrap_or_else(|| Fingerprint::of_sums(&it.sums));
+            if let Some(tenant) = it.tenant {
+                let length = (tenant, it.record.length);
+                self.doubts.add(length, &it.record.etag, &own, it.at.1);
             }
-            let digests = it.fingerprint.iter().flat_map(|it| it.digests.values());
-            let marks = it
-                .sums
-                .iter()
-                .chain(digests)
+            let marks = own
+                .hashes
+                .values()
                 .chain(&it.record.later_etags)
                 .chain([&it.record.etag]);
             for mark in BTreeSet::from_iter(marks) {
@@ -187,7 +174,6 @@ impl Sought {
                 let last = places.last().map(|at| &self.versions[*at]);
                 if last.is_none_or(|last| {
                     (last.at, last.tenant, &last.record) != (it.at, it.tenant, &it.record)
-                        || last.fingerprint != it.fingerprint
                 }) {
                     places.push(self.versions.len());
                 }
@@ -216,16 +202,35 @@ impl Sought {
             .map(|at| &self.versions[*at])
     }
 
-    /// The places of its records. There is at least one.
-    pub(super) fn group(&self, group: usize) -> &BTreeSet<u32> {
-        &self.groups[group]
+    fn doubts_about(
+        &self,
+        object: &Candidate,
+        attributes: &Attributes,
+        own: &Fingerprint,
+    ) -> Vec<usize> {
+        let (etag, mut own) = (attributes.first_etag(), own);
+        if let Some(erased) = &attributes.erased {
+            let before = self.with_mark(etag).find_map(|it| it.fingerprint.as_ref());
+            let is_just_rewritten = self
+                .versions
+                .first()
+                .is_some_and(|it| it.at.0 == erased.destruction);
+            match before {
+                // A record's shard is compared as it was.
+                Some(before) => own = before,
+                // It is the copy of such a shard.
+                None if is_just_rewritten => return Vec::new(),
+                None => {}
+            }
+        }
+        self.doubts
+            .about((object.tenant, object.head.length.get()), etag, own)
     }
 
-    fn uncompared(&self, length: (TenantId, u64), own: &Fingerprint) -> Vec<usize> {
-        let (kinds, groups) = (own.kinds(), self.by_length.get(&length));
-        let groups = groups.into_iter().flatten();
-        let groups = groups.filter(|(it, _)| !it.can_be_compared(&kinds));
-        groups.map(|(_, group)| *group).collect()
+    /// The records that a match may be.
+    pub(super) fn in_doubt<'s>(&'s self, found: &'s Match) -> impl Iterator<Item = u32> {
+        let (groups, etag) = &found.doubts;
+        groups.iter().flat_map(|it| self.doubts.records(*it, etag))
     }
 
     fn records_in(
@@ -238,12 +243,7 @@ impl Sought {
         let by_etag = self
             .with_mark(attributes.first_etag())
             .filter(|it| it.record.is_in(length, attributes));
-        let by_sum = own.digests.values().flat_map(|sum| self.with_mark(sum));
-        let by_sum = by_sum.filter(|it| {
-            !it.fingerprint
-                .as_ref()
-                .is_some_and(|it| it.contradicts(own))
-        });
+        let by_sum = own.hashes.values().flat_map(|sum| self.with_mark(sum));
         // A copy in parts has another ETag than its source.
         let copies = object
             .copies

@@ -1,6 +1,7 @@
 //! Destructions, and erasures of single records. `steps.rs` has their course.
 
 mod copy_keys;
+mod doubts;
 mod equals;
 mod erasure;
 pub(crate) mod findings;

@@ -1,6 +1,7 @@
 //! Searches for what is left once all records of a destruction are erased, and seals a list with what was found.
 
 use super::Destructions;
+use super::doubts::Group;
 use super::equals::{Match, Sought};
 use super::receipt_names::StayingNames;
 use crate::transfers::outgoing_requests::Subject;
@@ -39,8 +40,8 @@ pub(super) struct Remains {
     counted: BTreeMap<u32, Vec<VersionId>>,
     next: Option<WalkPosition>,
     equal: BTreeMap<u32, EqualVersions>,
-    /// The groups of records that some object may equal, and their records.
-    uncompared_groups: BTreeSet<usize>,
+    /// What is left of the groups that have raised a doubt, and the records that some object may be.
+    undoubted: BTreeMap<usize, Group>,
     uncompared: BTreeSet<u32>,
     keys: BTreeSet<(BucketId, ObjectKey)>,
     /// Below that feature level, the erasures note no copies, and some names alone would mislead.
@@ -255,36 +256,20 @@ impl Remains {
         let (bucket, version) = (found.object.bucket, found.object.head.version);
         // A record's own key has later writes, and rewritten shards.
         let is_listed = self.keys.contains(&(bucket, found.object.key.clone()));
-        match (self.named.contains(&version), found.records.is_empty()) {
-            (false, false) => self
-                .names
-                .note(&found, found.fate(), found.records.iter().copied()),
-            (false, true) if !found.uncompared.is_empty() && self.has_names => {
-                for &group in &found.uncompared {
-                    if self.uncompared_groups.insert(group) {
-                        self.uncompared.extend(self.sought.group(group));
-                    }
-                }
-                let records = self.sought.group(found.uncompared[0]).iter().copied();
+        let is_similar = !is_listed && !found.object.spelled_like.is_empty();
+        if !self.named.contains(&version) {
+            if !found.records.is_empty() {
+                let records = found.records.iter().copied();
+                self.names.note(&found, found.fate(), records);
+            } else if is_similar {
+                let records = found.object.spelled_like.iter().copied();
+                self.names.note(&found, Fate::Similar, records);
+            } else {
                 // More would cost the records times the objects.
-                let records = records.take(MAX_NAMED);
-                match is_listed || found.object.spelled_like.is_empty() {
-                    true => self.names.note(&found, Fate::SameLength, records),
-                    false => self.names.note(
-                        &found,
-                        Fate::Similar,
-                        found.object.spelled_like.iter().copied(),
-                    ),
-                }
+                let records = self.sought.in_doubt(&found).take(MAX_NAMED);
+                self.names.note(&found, Fate::SameLength, records);
             }
-            (false, true) if !is_listed => {
-                self.names.note(
-                    &found,
-                    Fate::Similar,
-                    found.object.spelled_like.iter().copied(),
-                );
-            }
-            _ => {}
+            self.note_doubts(&found);
         }
         let Match { records, sums, .. } = found;
         for index in records {
@@ -312,6 +297,16 @@ impl Remains {
             }
         }
         self.stored_sums.extend(sums);
+    }
+
+    fn note_doubts(&mut self, found: &Match) {
+        let (groups, etag) = &found.doubts;
+        for &group in groups.iter().filter(|_| self.has_names) {
+            let left = self.undoubted.entry(group);
+            let left = left.or_insert_with(|| self.sought.doubts.group(group).clone());
+            let doubted = left.extract_if(.., |it, _| it != etag);
+            self.uncompared.extend(doubted.flat_map(|it| it.1));
+        }
     }
 
     fn finding(&self, target: ListedSum) -> SumFinding {

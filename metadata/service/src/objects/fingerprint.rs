@@ -9,26 +9,22 @@ use messages::metadata::MetadataError;
 use metadata_core::keyring::sealed_values::PartFacts;
 use metadata_state::tables::HeadRow;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
-use std::collections::{BTreeMap, BTreeSet};
+use sha2::Digest;
+use std::collections::BTreeMap;
+use types::attributes::ChecksumAlgorithm::{Md5, Sha1, Sha256, Sha512};
 use types::attributes::{Attributes, Checksum, ChecksumKind, CrcCombiner, MarkCheck};
 use types::{BucketId, ObjectKey};
 
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Digests by their kinds. Equal bytes have equal digests of one kind.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Fingerprint {
-    /// By their kinds. Equal bytes have equal digests of one kind.
-    pub(crate) digests: BTreeMap<String, String>,
-    /// The parts of its first ETag, if that depends on the bytes.
-    parts: Option<u32>,
+    /// An equal one proves that the bytes are equal.
+    pub(crate) hashes: BTreeMap<String, String>,
+    /// An equal one does not. The hashes of the xxHash family are among these.
+    pub(crate) crcs: BTreeMap<String, String>,
+    /// Whether its first ETag is an MD5.
+    has_md5: bool,
     /// The digests of a rewritten shard say nothing of the members that it once had.
-    is_rewritten: bool,
-}
-
-/// All that decides whether two objects can be compared.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct DigestKinds {
-    kinds: BTreeSet<String>,
-    parts: Option<u32>,
     is_rewritten: bool,
 }
 
@@ -49,57 +45,49 @@ impl Objects {
 }
 
 impl Fingerprint {
-    fn of(attributes: &Attributes, parts: &[PartFacts]) -> Self {
-        let mut digests = BTreeMap::new();
-        let short = |bytes: &[u8]| hex::encode(&Sha256::digest(bytes)[..16]);
-        for (sum, layout) in comparable_checksums(&attributes.checksums, parts) {
-            let kind = match layout.is_empty() {
-                true => format!("{:?}", sum.algorithm),
-                false => format!("{:?} of {}", sum.algorithm, short(&layout)),
-            };
-            digests.insert(kind, hex::encode(&sum.value));
-        }
-        for sum in sums_of(attributes) {
-            let kind = if sum.len() == 32 { "Md5" } else { "Sha256" };
-            digests.insert(kind.to_owned(), sum);
-        }
-        let has_md5 = attributes.encryption.is_none();
-        // The object's own ETag may be carried over from another store, with other parts.
-        if has_md5 && !parts.is_empty() {
-            let etags = String::from_iter(parts.iter().map(|it| it.etag.as_str()));
-            let kind = format!("ETags of {}", short(&layout_of(parts)));
-            digests.insert(kind, short(etags.as_bytes()));
-        }
-        let count = attributes.first_etag().split_once('-');
-        Self {
-            digests,
-            parts: (count.map_or(Some(0), |it| it.1.parse().ok())).filter(|_| has_md5),
+    pub(crate) fn of(attributes: &Attributes, parts: &[PartFacts]) -> Self {
+        let mut own = Self {
+            has_md5: attributes.encryption.is_none() && attributes.first_etag().len() == 32,
             is_rewritten: attributes.erased.is_some(),
+            ..Self::of_sums(&sums_of(attributes))
+        };
+        for (sum, layout) in comparable_checksums(&attributes.checksums, parts) {
+            let mut kind = format!("{:?}", sum.algorithm);
+            if !layout.is_empty() {
+                kind += &hex::encode(&sha2::Sha256::digest(layout)[..16]);
+            }
+            match sum.algorithm {
+                Md5 | Sha1 | Sha256 | Sha512 => own.hashes.insert(kind, hex::encode(&sum.value)),
+                _ => own.crcs.insert(kind, hex::encode(&sum.value)),
+            };
+        }
+        own
+    }
+
+    /// From an MD5 and a SHA-256.
+    pub(crate) fn of_sums(sums: &[String]) -> Self {
+        let kind = |sum: &String| format!("{:?}", if sum.len() == 32 { Md5 } else { Sha256 });
+        Self {
+            hashes: sums.iter().map(|it| (kind(it), it.clone())).collect(),
+            ..Self::default()
         }
     }
 
-    /// Whether a digest differs. That counts for more than an equal one, which may be a CRC.
-    pub(crate) fn contradicts(&self, other: &Self) -> bool {
-        let mut all = self.digests.iter();
-        all.any(|(kind, own)| other.digests.get(kind).is_some_and(|it| it != own))
-    }
-
-    pub(crate) fn kinds(&self) -> DigestKinds {
-        DigestKinds {
-            kinds: self.digests.keys().cloned().collect(),
-            parts: self.parts,
-            is_rewritten: self.is_rewritten,
+    /// Without the values.
+    pub(crate) fn kinds(&self) -> Self {
+        let mut kinds = self.clone();
+        for value in kinds.hashes.values_mut().chain(kinds.crcs.values_mut()) {
+            value.clear();
         }
+        kinds
     }
-}
 
-impl DigestKinds {
-    /// Of a rewritten shard only the first ETag counts. Its parts are gone, so their number has to do for their lengths.
     pub(crate) fn can_be_compared(&self, other: &Self) -> bool {
-        match self.is_rewritten || other.is_rewritten {
-            true => self.parts.is_some() && self.parts == other.parts,
-            false => !self.kinds.is_disjoint(&other.kinds),
+        if self.is_rewritten || other.is_rewritten {
+            return self.has_md5 && other.has_md5;
         }
+        self.hashes.keys().any(|it| other.hashes.contains_key(it))
+            || self.crcs.keys().any(|it| other.crcs.contains_key(it))
     }
 }
 
@@ -114,15 +102,11 @@ pub(super) fn comparable_checksums(
         if sum.kind == ChecksumKind::FullObject {
             all.push((sum, Vec::new()));
         } else if !parts.is_empty() {
-            all.push((sum, layout_of(parts)));
+            let lengths = parts.iter().flat_map(|it| it.length.get().to_be_bytes());
+            all.push((sum, lengths.collect()));
         }
     }
     all
-}
-
-fn layout_of(parts: &[PartFacts]) -> Vec<u8> {
-    let lengths = parts.iter().map(|it| it.length.get());
-    lengths.flat_map(u64::to_be_bytes).collect()
 }
 
 /// The CRCs of all bytes, of each algorithm that every part has.

@@ -227,7 +227,7 @@ impl Resolution {
         }
         if let count @ 1.. = self.count(|it| it == Fate::SameLength) {
             all.push(format!(
-                "NOT CHECKED, since no kind of checksum is in common with a record of the same length: {}. Compare the bytes, and list those that are records.",
+                "NOT CHECKED, since no checksum tells them from a record of the same length: {}. Compare the bytes, and list those that are records.",
                 plural(count, "name", "names")
             ));
         }
@@ -286,7 +286,7 @@ pub(crate) fn words(fate: Fate) -> &'static str {
         Fate::Source => "STAYS: source",
         Fate::Equal => "STAYS: same bytes",
         Fate::Similar => "STAYS: similar name",
-        Fate::SameLength => "STAYS: same length, not compared",
+        Fate::SameLength => "STAYS: may have the same bytes",
         Fate::OtherContent => "stays: other content",
         Fate::OtherCopy => "stays: copy of other content",
         Fate::Guessed => "stays: other shard, perhaps a copy",

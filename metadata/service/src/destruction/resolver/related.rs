@@ -125,12 +125,16 @@ impl Resolver {
     /// Why an object version is told, once for each member that would stay in it.
     fn fates(&self, found: &Match) -> Vec<(Fate, usize)> {
         let object = &found.object;
+        if self.is_taken(object.head.version, None) {
+            return Vec::new();
+        }
         let equal = found.records.iter().map(|&at| (found.fate(), at as usize));
-        let uncompared = found
-            .uncompared
-            .iter()
-            .filter_map(|&group| self.sought.group(group).first());
-        let uncompared = uncompared.map(|&at| (Fate::SameLength, at as usize));
+        // One member stands for all. Otherwise the names would be the records times the objects.
+        let mut in_doubt = self.sought.in_doubt(found).map(|at| at as usize);
+        let in_doubt = in_doubt.find(|&at| {
+            !self.is_taken(object.head.version, self.origins[at].record.member.as_ref())
+        });
+        let in_doubt = in_doubt.map(|at| (Fate::SameLength, at));
         let similar = object.spelled_like.iter().map(|&at| {
             match self.origins[at as usize].record.key == object.key {
                 true => (Fate::OtherContent, at as usize),
@@ -138,7 +142,7 @@ impl Resolver {
             }
         });
         let mut by_member = BTreeMap::<_, (Fate, usize)>::new();
-        for (mut fate, origin) in equal.chain(similar).chain(uncompared) {
+        for (mut fate, origin) in equal.chain(similar).chain(in_doubt) {
             let member = &self.origins[origin].record.member;
             let own = Record {
                 bucket: object.bucket,

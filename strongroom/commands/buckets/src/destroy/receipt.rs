@@ -270,9 +270,9 @@ fn finding_rows(finding: &TargetFinding, names: &KnownNames<'_>) -> Vec<Vec<Stri
         TargetOutcome::NotFound => {
             "; no version of the shard had such a member, so nothing was erased".to_owned()
         }
-        TargetOutcome::NotChecked => format!(
-            "; an object of the same length could not be compared with it; erased from: {erased}"
-        ),
+        TargetOutcome::NotChecked => {
+            format!("; another object may have the same bytes; erased from: {erased}")
+        }
         TargetOutcome::Outstanding => {
             format!("; object versions that have it, or may: {remaining}; erased from: {erased}")
         }
