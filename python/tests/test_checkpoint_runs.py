@@ -30,6 +30,8 @@ HISTORIES = {
     "no resume in one process": ("step-90 step-10 step-20 step-100", "step-90 step-100"),
     "sweep": ("lr-1-step-5 lr-2-step-6 lr-1-step-7 lr-2-step-8", "lr-1-step-7 lr-2-step-8"),
     "sweep without a word": ("m-8b-10 m-8b-20 m-70b-30 m-70b-40", "m-8b-20 m-70b-40"),
+    "a model's number": ("gpt2-1 gpt2-2 gpt3-3", "gpt2-2 gpt3-3"),
+    "either number": ("m-1-fold-1 m-2-fold-1 m-2-fold-2", "m-1-fold-1 m-2-fold-1 m-2-fold-2"),
     "steps as a setting": (
         "timestep-5-step-1 timestep-5-step-2 timestep-9-step-1 timestep-9-step-2",
         "timestep-5-step-2 timestep-9-step-2",

@@ -29,6 +29,8 @@ from strongroom.checkpoint.retention import Checkpoint
 
 _COUNTER = re.compile(r"(?:(?P<carries>epoch)|step|iter|iteration)[-_=. ]?(?=[0-9])", re.IGNORECASE)
 _DATE = re.compile(r"(?<![0-9])20[0-9]{2}([-_]?)[01][0-9]\1[0-3][0-9]")
+_MODEL_AND_STEP = re.compile(r"[a-z]+[0-9]+[-_][0-9]+", re.IGNORECASE)
+"""As in `resnet50-100`."""
 _NUMBER = re.compile(r"[0-9]+(\.[0-9]+)?")
 
 
@@ -58,6 +60,8 @@ class Progress(NamedTuple):
     """The name before the step."""
     step: tuple[int, ...]
     """Empty if the name has none."""
+    is_clear: bool = True
+    """Otherwise another number may be the step."""
 
 
 def this_process() -> Process:
@@ -65,7 +69,7 @@ def this_process() -> Process:
 
 
 def progress(place: Location) -> Progress:
-    """The step follows a word that says so. Otherwise it is a date, or the last whole number."""
+    """The step follows a word that says so. Otherwise it is a date, or the only whole number."""
     name = place.name
     if counters := list(_COUNTER.finditer(name)):
         # Of `warmup-step-5-step-100`, the first number is a setting.
@@ -75,7 +79,12 @@ def progress(place: Location) -> Progress:
     elif date := _DATE.search(name):
         begin, carries = date.start(), True
     elif whole := [each for each in _NUMBER.finditer(name) if not each[1]]:
-        begin, carries = whole[-1].start(), False
+        # The size in `llama-8b` is no step.
+        plain = [each for each in whole if not name[each.end() :][:1].isalpha()] or whole[-1:]
+        if len(plain) > 1 and not _MODEL_AND_STEP.fullmatch(name):
+            # Of `model-100-fold-1` and `run-1-save-100`, either may be the step.
+            return Progress(name, (int(plain[-1][0]),), is_clear=False)
+        begin, carries = plain[-1].start(), False
     else:
         return Progress("", ())
     numbers = tuple(map(int, re.findall("[0-9]+", name[begin:])))

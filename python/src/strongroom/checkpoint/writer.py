@@ -104,6 +104,11 @@ class Writer(FileSystemWriter):
             )
         if place is None:
             raise ValueError("neither the Writer nor `checkpoint_id` names a place")
+        if self.keep and not lineage.progress(place).is_clear:
+            raise ValueError(
+                f"keep={self.keep} could delete the checkpoints of other runs, because {place} has "
+                "several numbers. Put the word `step` before the step, as in fold-1-step-100"
+            )
         super().set_up_storage_writer(is_coordinator, *args, **kwargs)
         if is_coordinator:
             if self.keep and len(retention.series(place)) == 1:
