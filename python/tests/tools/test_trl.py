@@ -22,7 +22,7 @@ from finetuning import tiny_llama
 from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
 
 from strongroom import Lines
-from strongroom.huggingface import Trainer, from_pretrained
+from strongroom.huggingface import Trainer, from_pretrained, save_pretrained
 from strongroom.torch import MapDataset, StreamingDataset
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -244,3 +244,22 @@ def test_completions_and_averaged_weights_go_to_the_store(store: Store, base: st
     GRPO(model, reward, arguments, prompts, callbacks=callbacks).train()
     wanted = {f"runs/a/completions/completions_0000{step}.parquet" for step in (1, 2)}
     assert wanted | {"runs/a/bema/model.safetensors"} < set(store.objects)
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+def test_dpo_begins_from_an_adapter_and_its_tokenizer(store: Store, is_merged: bool) -> None:
+    tokenizer = from_pretrained(transformers.AutoTokenizer, "s3://models/base")
+    tokenizer.add_tokens(["<tool>"])
+    model = from_pretrained(KIND, "s3://models/base")
+    model.resize_token_embeddings(len(tokenizer), mean_resizing=False)
+    config = peft.LoraConfig(r=2, task_type="CAUSAL_LM", init_lora_weights=False)
+    for part in (peft.get_peft_model(model, config), tokenizer):
+        save_pretrained(part, "s3://runs/sft")
+    model = from_pretrained(peft.AutoPeftModelForCausalLM, "s3://runs/sft", is_trainable=True)
+    model = model.merge_and_unload() if is_merged else model
+    store.put("corpus", "0.jsonl", json.dumps(FORMATS["pairs"]("a", "<tool>", "b")).encode())
+    arguments = trl.DPOConfig("s3://runs/dpo", use_cpu=True, bf16=False)
+    trainer = DPO(model, args=arguments, train_dataset=MapDataset(Lines("corpus")))
+    assert len(trainer.processing_class) == len(tokenizer)
+    if is_merged:
+        torch.testing.assert_close(trainer.ref_model.state_dict(), model.state_dict())

@@ -14,13 +14,18 @@ import re
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 CONFIG = "adapter_config.json"
 ADDRESS = re.compile(r"(s3|strongroom)://")
 
 _vocabularies: dict[str, int | None] = {}
 """By address, the number of tokens of each stored model that this process has loaded."""
+
+
+class StoredAdapter(NamedTuple):
+    address: str
+    has_tokenizer: bool
 
 
 def stored_base(model_class: Any, folder: Path) -> str | None:
@@ -70,6 +75,12 @@ def note_base(model: Any, address: str, folder: Path) -> None:
     if hasattr(model, "resize_token_embeddings") and (folder / "config.json").exists():
         _vocabularies[address] = _vocabulary(type(model.config).from_pretrained(str(folder)))
         _wrap_peft_state_dict()
+
+
+def note_adapter(model: Any, address: str, folder: Path) -> None:
+    """A model keeps the name of its base, also once its adapter is merged. TRL goes by it."""
+    has_tokenizer = (folder / "tokenizer_config.json").exists()
+    model._stored_adapter = StoredAdapter(address, has_tokenizer)
 
 
 def _attach(model: Any, folder: Path, adapter_name: str = "default", **options: Any) -> None:

@@ -38,15 +38,21 @@ def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
         raise TypeError("from_pretrained needs an address such as s3://BUCKET/FOLDER")
     with _downloaded(model_class, address, options) as local:
         folder = local / (options.get("subfolder") or "")
+        place = address + str(folder).removeprefix(str(local))
         if arguments[0] is not address:
             # `PeftModel` takes its base model first.
             if (folder / adapters.CONFIG).exists():
                 adapters.fit_embeddings(arguments[0], folder)
+                adapters.note_adapter(arguments[0], place, folder)
         elif is_model(model_class) and (base := adapters.stored_base(model_class, folder)):
 
             def load_base(base_class: Any, **options: Any) -> Any:
                 with _downloaded(base_class, base, options) as files:
-                    return _load(base_class, base, files, (base, *arguments[1:]), options)
+                    loaded = _load(base_class, base, files, (base, *arguments[1:]), options)
+                adapters.note_adapter(
+                    loaded[0] if isinstance(loaded, tuple) else loaded, place, folder
+                )
+                return loaded
 
             return adapters.load_with_base(model_class, folder, load_base, options)
         return _load(model_class, address, local, arguments, options)

@@ -5,6 +5,7 @@ Only a subclass of those two imports `trl_samples`, which needs TRL.
 
 from __future__ import annotations
 
+import copy
 import inspect
 import sys
 from functools import partial
@@ -91,14 +92,21 @@ def _add_stored_parts(options: dict[str, Any], *, takes_reference: bool) -> None
             "strongroom.huggingface.from_pretrained(AutoModelForCausalLM, address) returns"
         )
     trust = {"trust_remote_code": getattr(args, "trust_remote_code", False)}
+    stored = getattr(model, "_stored_adapter", None)
     if options.get("processing_class") is None:
         has_images = "vision_config" in model.config.sub_configs
         kind = transformers.AutoProcessor if has_images else transformers.AutoTokenizer
-        options["processing_class"] = from_pretrained(kind, address, **trust)
+        place = stored.address if stored and stored.has_tokenizer else address
+        options["processing_class"] = from_pretrained(kind, place, **trust)
     # With an adapter, the model without it is the reference.
     has_adapter = options.get("peft_config") is not None or hasattr(model, "peft_config")
     needs_reference = takes_reference and not (has_adapter or args.precompute_ref_log_probs)
-    if needs_reference and options.get("ref_model") is None:
+    if not needs_reference or options.get("ref_model") is not None:
+        return
+    if stored:
+        # The adapter is merged, so the address has other weights.
+        options["ref_model"] = copy.deepcopy(model)
+    else:
         alike = {"dtype": model.dtype, "attn_implementation": model.config._attn_implementation}
         loading = trust | alike | (args.model_init_kwargs or {})
         options["ref_model"] = from_pretrained(type(model), address, **loading)
