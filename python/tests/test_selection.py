@@ -106,7 +106,8 @@ def test_a_choice_without_a_file_is_refused(store, source, names, pattern, lacki
         ("c4-train.0 c4-validation.0", "d/*.jsonl", "c4-validation.0", "c4-validation.0"),
         ("train/0 train_heldout/0", "d/**", "train_heldout/0", "train_heldout/0"),
         ("en/dev en/train", "d", "en/dev", None),
-        ("bullet_train/0 test_tube/0", "d", "test_tube/0", None),
+        ("bullet_train/0 test_tube/0", "d", None, None),
+        ("math self-training unit-test-generation", "d", None, None),
         ("a/test b/train", "d", None, None),
         ("latest trainer valley", "d", None, None),
         ("test-0 train-0", "d/{train,test}-*", None, None),
@@ -123,6 +124,24 @@ def test_two_splits_are_refused(store, is_indexed, names, wanted, held_by_lines,
         if error := check(source("corpus", wanted), held and f"d/{held}.jsonl would be read tog"):
             alone, both = re.findall("'(.*?)'", error)
             assert (len(source("corpus", alone)[:]), len(source("corpus", both)[:])) == (1, 2)
+
+
+@pytest.mark.parametrize(
+    ("names", "refusal", "followed"),
+    [
+        ("de/test de/train en/test en/train", "de/test.jsonl would be read together", [2, 4]),
+        ("00 a/01 val", "val.jsonl would be read together with 00", [3]),
+        ("t-0-of-1 t-0-of-2 t-1-of-2", "are from two writes", []),
+        ("a-0-of-1 b-0-of-2 b-1-of-2", None, []),
+    ],
+)
+@pytest.mark.parametrize("is_indexed", [False, True])
+def test_advice_leaves_out_no_file(store, is_indexed, names, refusal, followed):
+    put(store, names)
+    if is_indexed:
+        index("s3://corpus/d/", "lines")
+    advice = re.findall("'(.*?)'", check(Lines("corpus", "d"), refusal) or "")
+    assert [len(Lines("corpus", it)[:]) for it in advice] == followed
 
 
 def test_the_parts_of_a_refused_source_are_refused(store):

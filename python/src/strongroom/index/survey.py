@@ -16,13 +16,16 @@ SPLIT = re.compile(
     re.IGNORECASE,
 )
 NUMBER = re.compile(r"[0-9a-f]{8,}|\d+")
+ONLY_NUMBERS = re.compile(r"(?:[-_.]?(?:\d+|of))*(?:\.[a-z0-9.]+)?", re.IGNORECASE)
+ONE_OF = re.compile(r"(.*?)\d+-of-(\d+)")
 MOST_GROUPS = 100_000
 
 
 class Survey:
-    """Shards are two splits if one folder has both words in its names. Single samples have any
-    names, such as `bullet_train/` and `test_tube/`. So those count only at the top level, and only
-    if they differ in nothing but the word and their numbers.
+    """Shards are two splits if names in one folder begin alike up to both words, or if the top
+    level has a name such as `val.jsonl` beside others. Single samples have any names, such as
+    `bullet_train/` and `test_tube/`. So those count only at the top level, and only if they differ
+    in nothing but the word and their numbers.
     """
 
     def __init__(self, kind: Kind, names: Iterable[str] = ()) -> None:
@@ -31,12 +34,16 @@ class Survey:
         self._splits: tuple[tuple[str, int], tuple[str, int]] | None = None
         """For training and held out: a name, and where its word ends."""
         self._groups: dict[tuple[str, bool], tuple[str, int]] = {}
+        self._held = self._unnamed = ""
+        """At the top level: one that is only called held out, and one without any such word."""
+        self._totals: dict[str, tuple[str, str]] = {}
+        self._two_writes: tuple[str, ...] = ()
         for name in names:
             self.add(name)
 
     def add(self, name: str) -> None:
-        if not (self._are_samples or self._hidden) and is_hidden(name):
-            self._hidden = name
+        if not self._are_samples:
+            self._add_shard(name)
         text = name.partition("/")[0] if self._are_samples else name
         if self._splits or not SPLIT.search(text):
             return
@@ -44,7 +51,9 @@ class Survey:
         for part in text.split("/"):
             if words := list(SPLIT.finditer(part)):
                 is_held = all(word["held"] for word in words)
-                group = NUMBER.sub("", SPLIT.sub("/", part)) if self._are_samples else name[:begin]
+                group = name[: begin + words[0].start()]
+                if self._are_samples:
+                    group = NUMBER.sub("", SPLIT.sub("/", part))
                 own = name, begin + words[-1].end()
                 if other := self._groups.get((group, not is_held)):
                     self._splits = (other, own) if is_held else (own, other)
@@ -53,10 +62,25 @@ class Survey:
                     self._groups.setdefault((group, is_held), own)
             begin += len(part) + 1
 
+    def _add_shard(self, name: str) -> None:
+        if not self._hidden and is_hidden(name):
+            self._hidden = name
+        top = name.partition("/")[0]
+        if not names_held_out(top):
+            self._unnamed = self._unnamed or name
+        elif (word := SPLIT.match(top)) and ONLY_NUMBERS.fullmatch(top, word.end()):
+            self._held = self._held or name
+        if (of := ONE_OF.match(name)) and len(self._totals) < MOST_GROUPS:
+            total, first = self._totals.setdefault(of[1], (of[2], name))
+            if total != of[2]:
+                self._two_writes = self._two_writes or (first, name)
+
     @property
     def telling_names(self) -> list[str]:
         """A survey of these finds the same."""
-        return [name for name in (self._hidden, *(it[0] for it in self._splits or ())) if name]
+        names = [self._hidden, *(it[0] for it in self._splits or ()), *self._two_writes]
+        names += [self._held, self._unnamed] if self._held and self._unnamed else []
+        return list(filter(None, names))
 
     def refusal(self, folder: Folder, *, allows_splits: bool = False) -> str:
         """Empty if nothing speaks against the files."""
@@ -65,11 +89,23 @@ class Survey:
                 f"{folder.address(self._hidden)} is hidden, as unfinished files and copies are, "
                 "and would be read. Move it elsewhere, or name the files by a pattern"
             )
-        if allows_splits or not self._splits:
+        if self._two_writes:
+            first, second = self._two_writes
+            return (
+                f"{folder.address(first)} and {second} are from two writes of the data, so samples "
+                "would come twice. Delete the older files, or name the files by a pattern"
+            )
+        if allows_splits or not (self._splits or (self._held and self._unnamed)):
             return ""
+        if not self._splits:
+            everything = f"{folder.prefix}{{**/*,{self._held}}}"
+            return (
+                f"{folder.address(self._held)} would be read together with {self._unnamed}. Name "
+                f"only the files for training, by a pattern or a list, or else all: {everything!r}"
+            )
         (training, end), (held, held_end) = self._splits
         begin = training.rfind("/", 0, end) + 1
-        parent, rest = folder.prefix + training[:begin], training[end:]
+        parent, rest = folder.prefix + "*/" * training.count("/", 0, begin), training[end:]
         alone = training[begin:end] + (rest[: rest.find("/") + 1] or "*")
         both = f"{{{training[begin:end]},{held[begin:held_end]}}}*" + "/**" * ("/" in rest)
         return (
