@@ -62,8 +62,9 @@ def test_a_file_has_the_same_sides_however_it_is_named(store):
     ways = ["web/a.jsonl", "web/*.jsonl", "web/**/*.jsonl", "moved", ["web/a.jsonl"]]
     ways += [["web/a.jsonl", "other/c.jsonl"], ["web/[ab].jsonl", "other/*"]]
     assert len(expected) == 8 and all(held(it) == expected for it in ways)
-    inner = [it for it in Lines("corpus", "web").split(0.2)[1][:] if it.startswith("sub/")]
-    assert [it.removeprefix("sub/") for it in inner] != expected
+    for names in ("web", "web/sub", ["web/b.jsonl", "web/sub/a.jsonl"], "**/sub/*"):
+        inner = [it for it in Lines("corpus", names).split(0.2)[1][:] if it.startswith("sub/")]
+        assert [it.removeprefix("sub/") for it in inner] == expected
     index("s3://corpus/web", "lines")
     assert held("web") == expected
 
@@ -120,7 +121,7 @@ def test_a_state_of_the_other_kind_of_split_is_refused(store):
 def test_a_run_cannot_resume_with_names_that_give_other_sides(store, source):
     keys = [f"web/{folder}/{at}.jsonl" for folder in "ab" for at in range(10)]
     for key in keys:
-        put(store, key)
+        put(store, key, 2)
     training, _ = source("corpus", "web").split(0.25)
     record = json.loads(json.dumps(course.record_of(training)))
     assert course.restored(source("corpus", "web/*/*").split(0.25)[0], record)[:] == training[:]

@@ -5,6 +5,7 @@ Both ways are part of the interface: saved states and the evaluations of models 
 
 from __future__ import annotations
 
+import math
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterable
@@ -41,7 +42,10 @@ def even_sides(length: int, validation: float | int, seed: int) -> tuple[Part, P
 
 def sides_by_file(files: Iterable[tuple[str, int]], share: float, seed: int) -> tuple[Part, Part]:
     """The same from the name and the number of samples of each file. A sample's side depends only
-    on the name of its file and its number there.
+    on its own file and its number there.
+
+    Programs name one file by several folders and lists, so its last name alone is its seed. A file
+    that may give no sample needs its folders too, or all `image.jpg` would be on one side.
     """
     held = _Held(files, Fraction(str(share)), seed)
     return _Kept(held), held
@@ -61,8 +65,10 @@ class _Held:
         self.earlier = array("Q", [0])
         """The held samples before each of these files, and then all of them."""
         self.samples = self.digest = 0
+        enough = math.ceil(1 / min(share, 1 - share))
         for name, count in files:
-            key = Interleaving.key_of(f"split {seed} {name}")
+            own = name if count < enough else name.rpartition("/")[2]
+            key = Interleaving.key_of(f"split {seed} {own}")
             if held := self._turns.with_key(key).before(count):
                 self.starts.append(self.samples)
                 self.ends.append(self.samples + count)

@@ -164,7 +164,7 @@ class Subset(Source[S]):
         for name, count in self._whole.files():
             end += count
             earlier, before = before, side.before(end)
-            yield f"{name}/part", before - earlier
+            yield f"{name} part", before - earlier
 
     def order(self, seed: int | None, epoch: int) -> Order:
         return self._whole.order_of_part(self._side, seed, epoch)
