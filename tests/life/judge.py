@@ -143,6 +143,9 @@ class BucketReader:
             response = self.get(name, "" if expected and expected.key == "client" else "client")
         if response.ok:
             body = response.fields["Body"]
+            # A copy and its source may both be versions of this key.
+            version = Name(name.key, version_id=response.fields.get("VersionId", "unknown"))
+            entries.sort(key=lambda it: it != bucket.names.get(version))
             shown = next((it for it in entries if it.body == body), None)
             if shown := shown or self.rewritten(name, entries, body):
                 return self.check_headers(name, shown, response)

@@ -49,7 +49,7 @@ def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict
     survivors = [it["name"] for it in receipt.get("copies", ()) if not destruction.is_erasure]
     for place, body in remains(life, site, destruction, survivors):
         if not member or contents.member_mark(contents.number_in(body), member) in body:
-            life.report(Promise.TRUE, RULE, f"--{destruction.kind}: {place} is readable")
+            life.report(Promise.TRUE, RULE, f"--{destruction.kind}: {place} is readable: {finding}")
     if destruction.kind == "erase" and finding["outcome"] == "erased":
         for bucket, name, entry in life.halls[site].entries():
             is_equal = entry.body and entry.number in destruction.named.values()
