@@ -100,7 +100,7 @@ def test_a_mount_in_the_background_waits_for_a_gateway(hall, mount, gateways):
 
 
 def test_a_mount_in_the_background_keeps_no_pipe_and_no_folder(hall, corpus):
-    home, folder = Path("home").absolute(), Path("detached").absolute()
+    home, folder = Path("working").absolute(), Path("detached").absolute()
     home.mkdir()
     mount_volume(home, 1)
     command = [hall.program, "mount", f"s3://{corpus}--v1", "../detached", "--background"]
