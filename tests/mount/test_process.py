@@ -104,7 +104,9 @@ def test_a_mount_in_the_background_keeps_no_pipe_and_no_folder(hall, corpus):
     home.mkdir()
     mount_volume(home, 1)
     command = [hall.program, "mount", f"s3://{corpus}--v1", "../detached", "--background"]
-    options = {"cwd": home, "env": hall.client_environment(), "capture_output": True, "timeout": 60}
+    files = {"AWS_SHARED_CREDENTIALS_FILE": "../credentials", "AWS_CA_BUNDLE": f"../{hall.ca}"}
+    environment = hall.client_environment() | files
+    options = {"cwd": home, "env": environment, "capture_output": True, "timeout": 60}
     assert b"is mounted" in subprocess.run(command, check=True, **options).stdout
     assert b"has a mount already" in subprocess.run(command, check=False, **options).stderr
     shell("umount", home)
