@@ -35,8 +35,9 @@ impl Key {
 pub(crate) fn done(cluster: &Cluster, arguments: &[&str]) -> String {
     let output = cluster.run(arguments).expect("it runs");
     let message = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{arguments:?}: {message}");
-    String::from_utf8(output.stdout).expect("text")
+    let said = String::from_utf8(output.stdout).expect("text");
+    assert!(output.status.success(), "{arguments:?}: {said}{message}");
+    said
 }
 
 /// Runs a command that must succeed and print JSON.
