@@ -140,7 +140,9 @@ impl Cell {
             }
             // A request about objects may ask about their bucket several times, for example for its named key.
             let counts = !record.object.is_empty() || self.objects.is_empty();
-            if counts && !seen.insert(record.place()) {
+            // A preview has a record for each of the owner's buckets. One that is deleted at that moment has no name any more.
+            let is_deleted = self.way.operation == "ListTakedownNames" && record.bucket.is_empty();
+            if counts && !is_deleted && !seen.insert(record.place()) {
                 let same = records.iter().filter(|it| it.place() == record.place());
                 let results: Vec<&str> = same.map(|it| it.result.as_str()).collect();
                 return Err(format!("{place} has several records: {results:?}"));
