@@ -6,8 +6,7 @@
 
 use super::Destructions;
 use super::doubts::Doubts;
-use crate::objects::fingerprint::Fingerprint;
-use crate::transfers::held_requests::sums_of;
+use crate::objects::fingerprint::{Fingerprint, sums_of};
 use crate::transfers::outgoing_requests::Subject;
 use messages::metadata::MetadataError;
 use messages::resolution::Fate;

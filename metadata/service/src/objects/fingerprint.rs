@@ -4,8 +4,8 @@
 //! and then nothing tells whether they are equal.
 
 use super::Objects;
-use crate::transfers::held_requests::sums_of;
 use messages::metadata::MetadataError;
+use messages::takedown::ListedSum;
 use metadata_core::keyring::sealed_values::PartFacts;
 use metadata_state::tables::HeadRow;
 use serde::{Deserialize, Serialize};
@@ -89,6 +89,22 @@ impl Fingerprint {
         self.hashes.keys().any(|it| other.hashes.contains_key(it))
             || self.crcs.keys().any(|it| other.crcs.contains_key(it))
     }
+}
+
+/// The MD5 and the SHA-256 of all its bytes, as far as they are known.
+pub(crate) fn sums_of(object: &Attributes) -> Vec<String> {
+    let md5 = (object.encryption.is_none() && object.etag.len() == 32).then(|| object.etag.clone());
+    let sha256 = object
+        .checksums
+        .iter()
+        .find(|it| (it.algorithm, it.kind) == (Sha256, ChecksumKind::FullObject));
+    let sha256 = sha256
+        .map(|it| hex::encode(&it.value))
+        .or_else(|| object.declared_sha256.clone());
+    md5.into_iter()
+        .chain(sha256)
+        .filter(|it| ListedSum::is_sum(it))
+        .collect()
 }
 
 /// An object's checksums, and the CRCs that follow from its parts. A checksum of checksums depends on where the parts end,

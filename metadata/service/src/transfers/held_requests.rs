@@ -6,11 +6,12 @@
 
 use super::Transfers;
 use super::outgoing_requests::Subject;
+use crate::objects::fingerprint::sums_of;
 use crate::side_by_side::side_by_side;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{MetadataError, RecordIdentity};
 use messages::records::ELSEWHERE;
-use messages::takedown::{ListedSum, PAGE_ENTRIES};
+use messages::takedown::PAGE_ENTRIES;
 use metadata_state::feature_level;
 use metadata_state::queries::erasure::targets::{records_of, targets_from};
 use metadata_state::queries::ring_seals::open_destruction;
@@ -21,7 +22,6 @@ use metadata_state::tables::{
     SiteSecret,
 };
 use std::collections::BTreeMap;
-use types::attributes::{Attributes, ChecksumAlgorithm, ChecksumKind};
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
@@ -267,21 +267,6 @@ impl ApprovedVersion {
             .flat_map(|(index, it)| Self::all_of((*number, *index), it))
             .collect())
     }
-}
-
-/// The MD5 and the SHA-256 of all its bytes, as far as they are known.
-pub(crate) fn sums_of(object: &Attributes) -> Vec<String> {
-    let md5 = (object.encryption.is_none() && object.etag.len() == 32).then(|| object.etag.clone());
-    let sha256 = object.checksums.iter().find(|it| {
-        (it.algorithm, it.kind) == (ChecksumAlgorithm::Sha256, ChecksumKind::FullObject)
-    });
-    let sha256 = sha256
-        .map(|it| hex::encode(&it.value))
-        .or_else(|| object.declared_sha256.clone());
-    md5.into_iter()
-        .chain(sha256)
-        .filter(|it| ListedSum::is_sum(it))
-        .collect()
 }
 
 fn row_name(kind: &str, (number, index): (u64, u32), version: VersionId) -> String {
