@@ -11,6 +11,7 @@ use super::service::service;
 use super::sign_in::{DeviceLogin, DirectoryOffer, SignIn, SignedIn};
 use super::trail::RefusedRequest;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 use types::codec;
 use types::id::{BucketId, TenantId};
@@ -126,6 +127,39 @@ pub struct NewAccessKey {
     pub given: Option<(String, AccessKeySecret)>,
 }
 
+/// Which users, access keys, groups, roles or policies a caller needs, if not all.
+///
+/// It only saves work, and the caller still picks from the answer. A list to which a selection does not apply is answered
+/// in full, and servers of earlier builds always answer in full.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Selection {
+    /// Those with these names. For access keys, these are ids.
+    Named(BTreeSet<String>),
+    /// The group or policy with this name, without its members or attachments. To find those takes a scan.
+    Bare(String),
+    /// The first `most` of a tenant whose names follow `after`. Groups come without members.
+    Page {
+        tenant: TenantId,
+        after: Option<String>,
+        most: usize,
+    },
+    /// The groups of this user, without their other members.
+    GroupsOf(String),
+}
+
+impl Selection {
+    pub fn named(name: &str) -> Self {
+        Self::Named([name.to_owned()].into())
+    }
+}
+
+/// The audit records this. The names may be many, and are as a client has sent them.
+impl fmt::Debug for Selection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Part")
+    }
+}
+
 service! {
     /// Manages users and access keys. Unknown names and ids give `NoSuchUser` and `NoSuchKey`.
     pub trait AccountService at "/accounts/" in account_calls {
@@ -133,9 +167,9 @@ service! {
         // Users have no label.
         #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: none)]
         fn add_user(name: String, tenant: TenantId) -> User;
-        /// All users, in the order of their names.
+        /// The users, in the order of their names.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: none)]
-        fn users() -> Vec<User>;
+        fn users(#[serde(default, skip_serializing_if = "Option::is_none")] only: Option<Selection>) -> Vec<User>;
         /// Removes a user. `UserInUse` if the user has keys or owns buckets.
         // Whether a user can be removed depends on keys and buckets at every label.
         #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: all_labels())]
@@ -147,9 +181,9 @@ service! {
         /// It needs no approval, since whoever gets it has as much already.
         #[call(NotRepeatable, by: Metadata | Gateway, audit: Command, scope: known_key(of), then disclose)]
         fn add_own_key(of: String) -> Credential;
-        /// All keys, or those of one user, in the order of their ids.
+        /// The keys, or all keys of one user, in the order of their ids.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: then covered)]
-        fn keys(user: Option<String>) -> Vec<AccessKeyInfo>;
+        fn keys(user: Option<String>, #[serde(default, skip_serializing_if = "Option::is_none")] only: Option<Selection>) -> Vec<AccessKeyInfo>;
         /// Disables or enables a key.
         #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: known_key(id))]
         fn set_key_state(id: String, state: AccessKeyState) -> ();
@@ -178,16 +212,16 @@ service! {
         // Policies apply at every label, and may name buckets at every label.
         #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: all_labels())]
         fn change_policies(change: PolicyChange) -> ();
-        /// All groups, in the order of their names.
+        /// The groups, in the order of their names.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: all_labels())]
-        fn groups() -> Vec<UserGroup>;
+        fn groups(#[serde(default, skip_serializing_if = "Option::is_none")] only: Option<Selection>) -> Vec<UserGroup>;
         /// The policies of a user, group or tenant, with those attached to it, in the order of their names.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: only_providers(holder))]
-        fn policies(holder: PolicyHolder) -> Vec<HeldPolicy>;
+        fn policies(holder: PolicyHolder, #[serde(default, skip_serializing_if = "Option::is_none")] only: Option<Selection>) -> Vec<HeldPolicy>;
 
-        /// All roles in the order of their names, or the one with this name.
+        /// The roles in the order of their names, or the one with this name.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: only_one_role(name))]
-        fn roles(name: Option<String>) -> Vec<Role>;
+        fn roles(name: Option<String>, #[serde(default, skip_serializing_if = "Option::is_none")] only: Option<Selection>) -> Vec<Role>;
         /// Creates a session. The caller has checked who asks, and that the trust policy of the role allows it.
         // A session is stored nowhere, so a repeated call only makes another one.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: then disclose_issued)]

@@ -18,7 +18,8 @@
 //! | `audit` | how the audit records the call: an [`AuditRule`] |
 //! | `scope` | what limits a gateway to its label, or a storage server to its disks: see [`scoped_call`](crate::scoped_call) |
 //!
-//! No part has a default. The names of a call and of its arguments are sent, so they never change.
+//! No part has a default. The names of a call and of its arguments are sent, so they never change. An argument that is added
+//! later has `#[serde(default, skip_serializing_if = …)]` before it. Servers of earlier builds ignore it.
 //!
 //! The declaration becomes the trait, whose methods return a [`MetadataFuture`](super::metadata::MetadataFuture), and its
 //! implementation for [`RemoteServices`](super::calls::RemoteServices). A module and a macro, both named `usage_calls`
@@ -76,7 +77,7 @@ macro_rules! service {
         pub trait $service:ident $(: $parent:ident)? at $prefix:literal in $calls:ident {$(
             $(#[doc = $doc:literal])+
             #[call($retry:ident, by: $($role:ident)|+, audit: $audit:ident $(($words:literal))?, scope: $($scope:tt)+)]
-            fn $name:ident($($argument:ident: $type:ty),* $(,)?) -> $output:ty;
+            fn $name:ident($($(#[$encoding:meta])? $argument:ident: $type:ty),* $(,)?) -> $output:ty;
         )+}
     ) => {
         $(#[doc = $service_doc])+
@@ -115,7 +116,7 @@ macro_rules! service {
                 pub const PATH: &str = concat!($prefix, stringify!($name));
 
                 #[derive(serde::Deserialize)]
-                pub struct Arguments { $(pub $argument: $type),* }
+                pub struct Arguments { $($(#[$encoding])? pub $argument: $type),* }
                 // By these names the macro below finds the types from another crate.
                 pub type Answer = $output;
                 $(pub type $argument = $type;)*
@@ -136,7 +137,7 @@ macro_rules! service {
                     use $crate::origin::Origins;
                     #[derive(serde::Serialize)]
                     struct Arguments {
-                        $($argument: $type,)*
+                        $($(#[$encoding])? $argument: $type,)*
                         #[serde(skip_serializing_if = "Origins::is_unknown")]
                         asked_by: Origins,
                     }

@@ -24,7 +24,7 @@ use axum::routing::{delete, get, put};
 use axum::{Router, middleware};
 use messages::AccountService;
 use messages::accounts::{
-    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, NewAccessKey, User,
+    AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, NewAccessKey, Selection, User,
 };
 use messages::metadata::MetadataError;
 use messages::policies::PolicyRefusal;
@@ -110,7 +110,7 @@ pub(super) fn conflict(error: &str, message: String) -> Response {
 pub(super) type AdminResult<T> = Result<T, AdminFailure>;
 
 async fn users(State(shared): State<AccountsState>) -> AdminResult<Json<Vec<User>>> {
-    Ok(Json(shared.accounts.users().await?))
+    Ok(Json(shared.accounts.users(None).await?))
 }
 
 async fn labels(State(shared): State<AccountsState>) -> AdminResult<Json<Vec<LabelEntry>>> {
@@ -132,7 +132,7 @@ async fn remove_user(
     Path(name): Path<String>,
 ) -> AdminResult<StatusCode> {
     // The log must not contain the name, so the id is looked up first.
-    let users = shared.accounts.users().await?;
+    let users = shared.accounts.users(Some(Selection::named(&name))).await?;
     let id = users.into_iter().find(|user| user.name == name);
     let id = id.map(|user| user.id);
     shared.accounts.remove_user(name).await?;
@@ -145,7 +145,7 @@ async fn keys(
     query: Result<Query<KeyFilter>, QueryRejection>,
 ) -> AdminResult<Json<Vec<AccessKeyInfo>>> {
     let Query(filter) = query?;
-    Ok(Json(shared.accounts.keys(filter.user).await?))
+    Ok(Json(shared.accounts.keys(filter.user, None).await?))
 }
 
 async fn add_key(

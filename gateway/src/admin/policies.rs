@@ -84,7 +84,9 @@ async fn policies(
     State(shared): State<AccountsState>,
     Path((kind, holder)): Path<(HolderKind, String)>,
 ) -> AdminResult<Json<Vec<HeldPolicy>>> {
-    Ok(Json(shared.accounts.policies(kind.named(holder)).await?))
+    Ok(Json(
+        shared.accounts.policies(kind.named(holder), None).await?,
+    ))
 }
 
 /// Checks the policy of a user or a group before it is stored. The metadata servers do not read policies.
@@ -124,7 +126,7 @@ async fn remove_policy(
 }
 
 async fn groups(State(shared): State<AccountsState>) -> AdminResult<Json<Vec<UserGroup>>> {
-    Ok(Json(shared.accounts.groups().await?))
+    Ok(Json(shared.accounts.groups(None).await?))
 }
 
 async fn add_group(

@@ -101,13 +101,13 @@ impl PolicyCheck {
         &mut self,
         accounts: &dyn AccountService,
     ) -> Result<(), MetadataError> {
-        let groups = match accounts.groups().await {
+        let groups = match accounts.groups(None).await {
             // Builds without groups have no policies, either.
             Err(MetadataError::NoSuchCall) => return Ok(()),
             groups => groups?,
         };
         let mut holders = Vec::new();
-        for user in accounts.users().await? {
+        for user in accounts.users(None).await? {
             holders.push((
                 format!("user {}", user.name),
                 user.tenant,
@@ -121,7 +121,7 @@ impl PolicyCheck {
                 PolicyHolder::Group(group.name),
             ));
         }
-        let roles = accounts.roles(None).await?;
+        let roles = accounts.roles(None, None).await?;
         self.learn_claim_sources(accounts, roles.iter().map(|it| it.tenant).collect())
             .await?;
         for role in roles {
@@ -145,7 +145,7 @@ impl PolicyCheck {
             ));
         }
         for (shown, tenant, holder) in holders {
-            match accounts.policies(holder).await {
+            match accounts.policies(holder, None).await {
                 // Attached policies are among those of their tenant.
                 Ok(policies) => {
                     let own = policies.into_iter().filter(|policy| !policy.attached);
@@ -168,7 +168,9 @@ impl PolicyCheck {
             offers => offers?,
         };
         for tenant in tenants.into_iter().filter(|_| !offers.is_empty()) {
-            let providers = accounts.policies(PolicyHolder::Providers(tenant)).await?;
+            let providers = accounts
+                .policies(PolicyHolder::Providers(tenant), None)
+                .await?;
             self.claim_sources
                 .extend(providers.into_iter().map(|it| (it.name, true)));
         }

@@ -51,7 +51,7 @@ impl UserDirectory {
         });
         if !is_usable {
             let read = Instant::now();
-            let users = self.accounts.users().await?;
+            let users = self.accounts.users(None).await?;
             let entry = |user: User| (user.id, (user.tenant, user.name));
             let mut names: UserNames = users.into_iter().map(entry).collect();
             if !names.contains_key(id) {
@@ -68,7 +68,7 @@ impl UserDirectory {
 
     /// The roles. A gateway that is limited to a label cannot list them, and earlier builds have none.
     async fn roles(&self) -> Result<UserNames, MetadataError> {
-        match self.accounts.roles(None).await {
+        match self.accounts.roles(None, None).await {
             Ok(roles) => {
                 let entry = |role: Role| (role.id, (role.tenant, role.name));
                 Ok(roles.into_iter().map(entry).collect())

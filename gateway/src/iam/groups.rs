@@ -1,9 +1,13 @@
 //! Groups of users.
 
-use super::answer::{Element, IamError, elements, text, time};
+use super::answer::{Element, IamError, Listing, elements, text, time};
 use super::form::Form;
-use super::{IamResult, Session, page};
+use super::page::{Page, page};
+use super::{IamResult, Session};
+use messages::accounts::Selection;
 use messages::policies::{PolicyChange, UserGroup};
+use std::collections::BTreeSet;
+use std::mem;
 
 impl Session {
     pub(super) async fn create_group(&self, form: &mut Form) -> IamResult {
@@ -24,11 +28,13 @@ impl Session {
     pub(super) async fn get_group(&self, form: &mut Form) -> IamResult {
         let name = form.required("GroupName")?;
         self.allow("GetGroup", "group", &name)?;
-        let group = self.group(&name).await?;
-        let mut users = self.users().await?;
-        users.retain(|user| group.members.contains(&user.name));
-        let users = page(users, form, |user| user.name.clone())?;
+        let mut group = self.find_group(&name, Selection::named(&name)).await?;
+        let Listing { items, marker } = page(mem::take(&mut group.members), form, String::clone)?;
         form.finish()?;
+        let members = BTreeSet::from_iter(items);
+        let mut items = self.users(Selection::Named(members.clone())).await?;
+        items.retain(|user| members.contains(&user.name));
+        let users = Listing { items, marker };
         let mut answer = vec![elements("Group", self.describe_group(&group))];
         answer.extend(users.answer("Users", |user| self.describe_user(&user)));
         Ok(answer)
@@ -37,7 +43,9 @@ impl Session {
     pub(super) async fn list_groups(&self, form: &mut Form) -> IamResult {
         form.no_path("PathPrefix")?;
         self.allow("ListGroups", "group", "")?;
-        let groups = page(self.groups().await?, form, |group| group.name.clone())?;
+        let page = Page::take(form)?;
+        let groups = self.groups(page.selection(self.caller.tenant())).await?;
+        let groups = page.cut(groups, |group| group.name.clone());
         form.finish()?;
         Ok(groups.answer("Groups", |group| self.describe_group(&group)))
     }
@@ -46,8 +54,7 @@ impl Session {
         let user = form.required("UserName")?;
         self.allow("ListGroupsForUser", "user", &user)?;
         self.user(&user).await?;
-        let mut groups = self.groups().await?;
-        groups.retain(|group| group.members.contains(&user));
+        let groups = self.groups_of(&user).await?;
         let groups = page(groups, form, |group| group.name.clone())?;
         form.finish()?;
         Ok(groups.answer("Groups", |group| self.describe_group(&group)))
@@ -75,9 +82,9 @@ impl Session {
         let (group, user) = (form.required("GroupName")?, form.required("UserName")?);
         form.finish()?;
         self.allow(action, "group", &group)?;
-        let found = self.group(&group).await?;
+        self.group(&group).await?;
         self.user(&user).await?;
-        if !member && !found.members.contains(&user) {
+        if !member && (self.groups_of(&user).await?.iter()).all(|it| it.name != group) {
             return Err(IamError::no_such("user in this group"));
         }
         let set = PolicyChange::SetMember {
@@ -89,15 +96,27 @@ impl Session {
         Ok(Vec::new())
     }
 
-    /// The groups of the caller's tenant.
-    pub(super) async fn groups(&self) -> IamResult<Vec<UserGroup>> {
-        let mut groups = self.accounts.groups().await?;
+    /// Groups of the caller's tenant. The selected ones are among them.
+    async fn groups(&self, only: Selection) -> IamResult<Vec<UserGroup>> {
+        let mut groups = self.accounts.groups(Some(only)).await?;
         groups.retain(|group| group.tenant == self.caller.tenant());
         Ok(groups)
     }
 
+    pub(super) async fn groups_of(&self, user: &String) -> IamResult<Vec<UserGroup>> {
+        let mut groups = self.groups(Selection::GroupsOf(user.clone())).await?;
+        groups.retain(|group| group.members.contains(user));
+        Ok(groups)
+    }
+
+    /// It may lack its members.
     pub(super) async fn group(&self, name: &str) -> IamResult<UserGroup> {
-        let groups = self.groups().await?;
+        self.find_group(name, Selection::Bare(name.to_owned()))
+            .await
+    }
+
+    async fn find_group(&self, name: &str, only: Selection) -> IamResult<UserGroup> {
+        let groups = self.groups(only).await?;
         let found = groups.into_iter().find(|group| group.name == name);
         found.ok_or_else(|| IamError::no_such("group"))
     }

@@ -2,7 +2,8 @@
 
 use super::answer::{IamError, text};
 use super::form::Form;
-use super::{IamResult, Session, page};
+use super::page::page;
+use super::{IamResult, Session};
 use crate::query::percent_encode;
 use messages::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 use policy::{Policy, PolicyKind};
@@ -142,7 +143,7 @@ impl Session {
         attached: bool,
     ) -> IamResult<Vec<HeldPolicy>> {
         let holder = self.holder(kind, name).await?;
-        let mut policies = self.accounts.policies(holder).await?;
+        let mut policies = self.accounts.policies(holder, None).await?;
         policies.retain(|policy| policy.attached == attached);
         Ok(policies)
     }

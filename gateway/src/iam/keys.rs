@@ -5,8 +5,9 @@
 
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
-use super::{IamResult, Session, page};
-use messages::accounts::{AccessKeyInfo, AccessKeyState, Credential, NewAccessKey};
+use super::page::page;
+use super::{IamResult, Session};
+use messages::accounts::{AccessKeyInfo, AccessKeyState, Credential, NewAccessKey, Selection};
 use messages::metadata::MetadataError;
 use types::Label;
 
@@ -86,13 +87,14 @@ impl Session {
     pub(super) async fn get_access_key_last_used(&self, form: &mut Form) -> IamResult {
         let id = form.required("AccessKeyId")?;
         form.finish()?;
-        let users = self.users().await?;
-        let mut keys = self.accounts.keys(None).await?;
-        keys.retain(|key| {
-            key.id == id
-                && self.caller.label().dominates(&key.label)
-                && users.iter().any(|user| user.name == key.user)
-        });
+        let mut keys = self
+            .accounts
+            .keys(None, Some(Selection::named(&id)))
+            .await?;
+        keys.retain(|key| key.id == id && self.caller.label().dominates(&key.label));
+        let names = keys.iter().map(|key| key.user.clone()).collect();
+        let users = self.users(Selection::Named(names)).await?;
+        keys.retain(|key| users.iter().any(|user| user.name == key.user));
         let user = keys.pop().map(|key| key.user);
         let name = user.as_deref().unwrap_or_default();
         self.allow("GetAccessKeyLastUsed", "user", name)?;
@@ -107,7 +109,7 @@ impl Session {
     /// The keys of a user that the caller may know.
     async fn keys_of(&self, user: &str) -> IamResult<Vec<AccessKeyInfo>> {
         self.user(user).await?;
-        let mut keys = self.accounts.keys(Some(user.to_owned())).await?;
+        let mut keys = self.accounts.keys(Some(user.to_owned()), None).await?;
         keys.retain(|key| self.caller.label().dominates(&key.label));
         Ok(keys)
     }

@@ -5,8 +5,10 @@
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
 use super::inline::{Kind, checked_document};
-use super::{IamResult, Session, page};
+use super::page::{Page, page};
+use super::{IamResult, Session};
 use crate::query::percent_encode;
+use messages::accounts::Selection;
 use messages::policies::{HeldPolicy, PolicyChange, PolicyHolder};
 use std::mem;
 
@@ -44,7 +46,7 @@ impl Session {
         let name = self.policy_name(form)?;
         form.finish()?;
         self.allow("GetPolicy", "policy", &name)?;
-        let mut policy = self.managed(&name).await?;
+        let mut policy = self.with_attachments(&name).await?;
         let mut answer = self.describe_policy(&policy);
         // IAM's lists have no descriptions.
         if !policy.description.is_empty() {
@@ -64,14 +66,16 @@ impl Session {
             return Err(IamError::invalid("There are no permissions boundaries."));
         }
         self.allow("ListPolicies", "policy", "")?;
-        let mut policies = self.accounts.policies(self.tenant()).await?;
+        let page = Page::take(form)?;
+        let only = (!only_attached).then(|| page.selection(self.caller.tenant()));
+        let mut policies = self.accounts.policies(self.tenant(), only).await?;
         if scope.is_some_and(|scope| scope == "AWS") {
             policies.clear();
         }
         if only_attached {
             policies.retain(|policy| !policy.attached_to.is_empty());
         }
-        let policies = page(policies, form, |policy| policy.name.clone())?;
+        let policies = page.cut(policies, |policy| policy.name.clone());
         form.finish()?;
         Ok(policies.answer("Policies", |policy| self.describe_policy(&policy)))
     }
@@ -224,7 +228,7 @@ impl Session {
         form.take("MaxItems");
         form.finish()?;
         let [mut users, mut groups, mut roles] = [Vec::new(), Vec::new(), Vec::new()];
-        for holder in self.managed(&name).await?.attached_to {
+        for holder in self.with_attachments(&name).await?.attached_to {
             match holder {
                 PolicyHolder::User(name) => users.push(text("UserName", name)),
                 PolicyHolder::Group(name) => groups.push(text("GroupName", name)),
@@ -253,8 +257,18 @@ impl Session {
             .ok_or_else(|| IamError::no_such("policy"))
     }
 
+    /// It may lack its attachments.
     async fn managed(&self, name: &str) -> IamResult<HeldPolicy> {
-        let policies = self.accounts.policies(self.tenant()).await?;
+        self.find_managed(name, Selection::Bare(name.to_owned()))
+            .await
+    }
+
+    async fn with_attachments(&self, name: &str) -> IamResult<HeldPolicy> {
+        self.find_managed(name, Selection::named(name)).await
+    }
+
+    async fn find_managed(&self, name: &str, only: Selection) -> IamResult<HeldPolicy> {
+        let policies = self.accounts.policies(self.tenant(), Some(only)).await?;
         let found = policies.into_iter().find(|policy| policy.name == name);
         found.ok_or_else(|| IamError::no_such("policy"))
     }

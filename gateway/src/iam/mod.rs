@@ -25,6 +25,7 @@ mod groups;
 mod inline;
 mod keys;
 mod managed;
+mod page;
 mod providers;
 mod roles;
 mod sign_in;
@@ -44,14 +45,14 @@ use crate::http::limits::Limits;
 use crate::http::request_body::RequestBody;
 use crate::query::Query;
 use access::{Permissions, RequestHead};
-use answer::{Element, IamError, Listing};
+use answer::{Element, IamError};
 use failed_proofs::FailedProofs;
 use form::Form;
 use http::request::Parts;
 use http::{Method, Request, header};
 use identity::openid::IdentityKeys;
 use messages::AccountService;
-use messages::accounts::User;
+use messages::accounts::{Selection, User};
 use messages::origin::{Origins, RequestOrigin};
 use messages::roles::SessionOrigin;
 use messages::trail::RefusedRequest;
@@ -438,32 +439,17 @@ impl Session {
         self.permissions.check(action, &self.arn(what, name), None)
     }
 
-    /// The users of the caller's tenant, in the order of their names.
-    async fn users(&self) -> IamResult<Vec<User>> {
-        let mut users = self.accounts.users().await?;
+    /// Users of the caller's tenant, in the order of their names. The selected ones are among them.
+    async fn users(&self, only: Selection) -> IamResult<Vec<User>> {
+        let mut users = self.accounts.users(Some(only)).await?;
         users.retain(|user| user.tenant == self.caller.tenant());
         Ok(users)
     }
 
     /// A user of the caller's tenant.
     async fn user(&self, name: &str) -> IamResult<User> {
-        let users = self.users().await?;
+        let users = self.users(Selection::named(name)).await?;
         let found = users.into_iter().find(|user| user.name == name);
         found.ok_or_else(|| IamError::no_such("user"))
     }
-}
-
-/// Cuts a list to the page that a request asks for. `name` gives what the list is sorted by.
-fn page<T>(
-    mut items: Vec<T>,
-    form: &mut Form,
-    name: impl Fn(&T) -> String,
-) -> IamResult<Listing<T>> {
-    let most = form.count("MaxItems", 1..=1000)?.unwrap_or(1000);
-    let after = form.take("Marker");
-    items.sort_by_key(&name);
-    items.retain(|item| after.as_ref().is_none_or(|after| name(item) > *after));
-    let marker = (items.len() > most).then(|| name(&items[most - 1]));
-    items.truncate(most);
-    Ok(Listing { items, marker })
 }

@@ -41,7 +41,7 @@ impl Session {
         };
         form.finish()?;
         self.allow("CreateOpenIDConnectProvider", "oidc-provider", &name)?;
-        let known = self.accounts.policies(self.providers()).await?;
+        let known = self.accounts.policies(self.providers(), None).await?;
         if known.iter().any(|known| known.name == name) {
             return Err(IamError::exists("provider"));
         }
@@ -73,7 +73,7 @@ impl Session {
     pub(super) async fn list_providers(&self, form: &mut Form) -> IamResult {
         form.finish()?;
         self.allow("ListOpenIDConnectProviders", "oidc-provider", "")?;
-        let known = self.accounts.policies(self.providers()).await?;
+        let known = self.accounts.policies(self.providers(), None).await?;
         let member = |one: HeldPolicy| -> Element {
             let arn = self.arn("oidc-provider", &one.name);
             elements("member", vec![text("Arn", arn)])
@@ -156,7 +156,7 @@ impl Session {
     }
 
     async fn provider(&self, name: &str) -> IamResult<(HeldPolicy, Provider)> {
-        let known = self.accounts.policies(self.providers()).await?;
+        let known = self.accounts.policies(self.providers(), None).await?;
         let held = known.into_iter().find(|known| known.name == name);
         let held = held.ok_or_else(|| IamError::no_such("provider"))?;
         let provider = read(&held).ok_or_else(|| IamError::no_such("provider"))?;

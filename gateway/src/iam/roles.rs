@@ -2,7 +2,8 @@
 
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
-use super::{IamResult, Session, page};
+use super::page::{Page, page};
+use super::{IamResult, Session};
 use crate::query::percent_encode;
 use messages::policies::PolicyChange;
 use messages::roles::{MAX_DESCRIPTION_BYTES, MAX_TRUST_POLICY_BYTES, Role};
@@ -44,9 +45,11 @@ impl Session {
     pub(super) async fn list_roles(&self, form: &mut Form) -> IamResult {
         form.no_path("PathPrefix")?;
         self.allow("ListRoles", "role", "")?;
-        let mut roles = self.accounts.roles(None).await?;
+        let page = Page::take(form)?;
+        let only = page.selection(self.caller.tenant());
+        let mut roles = self.accounts.roles(None, Some(only)).await?;
         roles.retain(|role| role.tenant == self.caller.tenant());
-        let roles = page(roles, form, |role| role.name.clone())?;
+        let roles = page.cut(roles, |role| role.name.clone());
         form.finish()?;
         Ok(roles.answer("Roles", |role| self.describe_role(&role)))
     }
@@ -117,7 +120,7 @@ impl Session {
 
     /// A role of the caller's tenant.
     pub(super) async fn role(&self, name: &str) -> IamResult<Role> {
-        let found = self.accounts.roles(Some(name.to_owned())).await?;
+        let found = self.accounts.roles(Some(name.to_owned()), None).await?;
         let mut found = found.into_iter();
         let found = found.find(|role| role.tenant == self.caller.tenant());
         found.ok_or_else(|| IamError::no_such("role"))

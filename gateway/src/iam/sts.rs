@@ -99,7 +99,7 @@ impl Session {
         let Some(name) = arn.strip_prefix(&self.arn("role", "")) else {
             return Ok(None);
         };
-        let found = self.accounts.roles(Some(name.to_owned())).await?;
+        let found = self.accounts.roles(Some(name.to_owned()), None).await?;
         let own = |role: &Role| role.tenant == self.caller.tenant();
         let Some(role) = found.into_iter().find(own) else {
             return Ok(None);

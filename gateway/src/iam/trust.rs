@@ -29,7 +29,7 @@ impl Assumption<'_> {
         tenant: TenantId,
         name: &str,
     ) -> IamResult<Role> {
-        let found = accounts.roles(Some(name.to_owned())).await?;
+        let found = accounts.roles(Some(name.to_owned()), None).await?;
         let mut found = found.into_iter();
         let role = found.find(|role| role.tenant == tenant && self.is_trusted_by(role));
         role.ok_or_else(denied)

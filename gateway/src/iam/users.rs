@@ -2,7 +2,8 @@
 
 use super::answer::{Element, IamError, elements, text, time};
 use super::form::Form;
-use super::{IamResult, Session, page};
+use super::page::{Page, page};
+use super::{IamResult, Session};
 use messages::accounts::User;
 use messages::policies::PolicyHolder;
 
@@ -27,7 +28,9 @@ impl Session {
     pub(super) async fn list_users(&self, form: &mut Form) -> IamResult {
         form.no_path("PathPrefix")?;
         self.allow("ListUsers", "user", "")?;
-        let users = page(self.users().await?, form, |user| user.name.clone())?;
+        let page = Page::take(form)?;
+        let users = self.users(page.selection(self.caller.tenant())).await?;
+        let users = page.cut(users, |user| user.name.clone());
         form.finish()?;
         Ok(users.answer("Users", |user| self.describe_user(&user)))
     }
@@ -39,12 +42,11 @@ impl Session {
         self.allow("DeleteUser", "user", &name)?;
         self.user(&name).await?;
         let holder = PolicyHolder::User(name.clone());
-        if !self.accounts.policies(holder).await?.is_empty() {
+        if !self.accounts.policies(holder, None).await?.is_empty() {
             let text = "Cannot delete entity, must delete policies first.";
             return Err(IamError::in_use(text));
         }
-        let groups = self.accounts.groups().await?;
-        if groups.iter().any(|group| group.members.contains(&name)) {
+        if !self.groups_of(&name).await?.is_empty() {
             let text = "Cannot delete entity, must remove users from group first.";
             return Err(IamError::in_use(text));
         }

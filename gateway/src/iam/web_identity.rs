@@ -199,7 +199,9 @@ async fn find_provider(
     token: &VerifiedToken,
 ) -> IamResult<(String, String)> {
     let name = token.issuer.strip_prefix("https://").unwrap_or_default();
-    let known = accounts.policies(PolicyHolder::Providers(tenant)).await?;
+    let known = accounts
+        .policies(PolicyHolder::Providers(tenant), None)
+        .await?;
     let found = known.into_iter().find(|known| known.name == name);
     let provider = found.as_ref().and_then(providers::read);
     let provider = provider.ok_or_else(|| {

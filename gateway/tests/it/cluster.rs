@@ -117,7 +117,7 @@ impl World {
 
 impl World {
     pub(crate) async fn user_id(&self, name: &str) -> String {
-        let users = self.service.users().await.expect("listed");
+        let users = self.service.users(None).await.expect("listed");
         let found = users.into_iter().find(|user| user.name == name);
         found.expect("a user").id
     }

@@ -28,6 +28,7 @@ mod forms;
 mod framings;
 mod headers;
 mod iam;
+mod iam_cost;
 mod label;
 mod large_machine;
 mod lifecycle;

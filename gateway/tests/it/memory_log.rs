@@ -18,7 +18,7 @@ const NOW: WallTime = WallTime(784_111_777_500);
 
 /// Applies proposals one by one.
 pub(crate) struct MemoryLog {
-    store: Store,
+    pub(crate) store: Store,
     applied: Mutex<u64>,
     /// How far the wall clock is ahead.
     ahead_ms: AtomicU64,

@@ -5,7 +5,9 @@ use ::golden::check;
 use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::BoxFuture;
-use messages::accounts::{AccessKeySecret, AccessKeyState, NewAccessKey, PolicyDocument};
+use messages::accounts::{
+    AccessKeySecret, AccessKeyState, NewAccessKey, PolicyDocument, Selection,
+};
 use messages::admin::ServerRole;
 use messages::approvals::ApprovalSubject;
 use messages::calls::*;
@@ -266,7 +268,7 @@ fn directory_calls(line: &Line) {
 
 fn account_calls(line: &Line) {
     send(line.add_user("ada".into(), TenantId::new(5)));
-    send(line.users());
+    send(line.users(None));
     send(line.remove_user("ada".into()));
     send(line.add_key(NewAccessKey {
         user: "ada".into(),
@@ -274,7 +276,7 @@ fn account_calls(line: &Line) {
         given: Some(("AK".into(), AccessKeySecret::new("secret".into()))),
     }));
     send(line.add_own_key("AK".into()));
-    send(line.keys(Some("ada".into())));
+    send(line.keys(Some("ada".into()), None));
     send(line.set_key_state("AK".into(), AccessKeyState::Disabled));
     send(line.remove_key("AK".into()));
     send(line.credential("AK".into()));
@@ -282,9 +284,9 @@ fn account_calls(line: &Line) {
         name: "readers".into(),
         tenant: TenantId::new(5),
     }));
-    send(line.groups());
-    send(line.policies(PolicyHolder::User("ada".into())));
-    send(line.roles(Some("reader".into())));
+    send(line.groups(None));
+    send(line.policies(PolicyHolder::User("ada".into()), None));
+    send(line.roles(Some("reader".into()), None));
     let token = || AccessKeySecret::new("token".into());
     send(line.issue_session(NewSession {
         origin: SessionOrigin::Session {
@@ -487,7 +489,7 @@ fn calls_without(line: &Line) {
     send(line.set_version_tags(stored("set-tags"), None));
     send(line.version_tags(BUCKET, key(), None));
     send(line.set_object_acl(versions::set_object_acl(), None));
-    send(line.keys(None));
+    send(line.keys(None, None));
     send(line.named_key_uses("payroll".to_owned(), None));
     send(line.bucket_usages(None));
     send(line.deletes(DISK, None));
@@ -504,6 +506,20 @@ fn calls_without(line: &Line) {
     send(line.next_rewrite(BUCKET, key(), None));
     send(line.sign_out("campus".into(), None));
     send(line.check_directory("campus".into(), None));
+}
+
+/// Calls that ask for a part of a list.
+fn calls_for_parts(line: &Line) {
+    let page = Selection::Page {
+        tenant: TenantId::new(5),
+        after: Some("ada".into()),
+        most: 11,
+    };
+    send(line.users(Some(page)));
+    send(line.keys(None, Some(Selection::named("AK"))));
+    send(line.groups(Some(Selection::GroupsOf("ada".into()))));
+    let holder = PolicyHolder::Tenant(TenantId::new(5));
+    send(line.policies(holder, Some(Selection::Bare("reading".into()))));
 }
 
 /// Decodes a call as a server does, and makes the same call to a recording service.
@@ -564,7 +580,11 @@ fn no_call_is_forgotten() {
 /// each call with its golden file. Then decode the file, make the same call again, and compare.
 #[test]
 fn arguments_stay_the_same() {
-    for (calls, ending) in [(made(), ""), (noted(calls_without), "-none")] {
+    for (calls, ending) in [
+        (made(), ""),
+        (noted(calls_without), "-none"),
+        (noted(calls_for_parts), "-part"),
+    ] {
         for (path, body) in calls {
             let name = format!("call{path}{ending}.mp");
             let file = check(env!("CARGO_MANIFEST_DIR"), &name, &body);

@@ -4,6 +4,7 @@ use super::golden;
 use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::BoxFuture;
+use messages::accounts::Selection;
 use messages::accounts::*;
 use messages::calls::*;
 use messages::commit_batches::{CommitAnswer, CommitAnswers, CommitBatch};
@@ -69,7 +70,7 @@ impl account_calls::Fake for Echo {
     fn add_user(&self, name: String, tenant: TenantId) -> MetadataFuture<'_, User> {
         now(Ok(user(name, tenant)))
     }
-    fn users(&self) -> MetadataFuture<'_, Vec<User>> {
+    fn users(&self, _: Option<Selection>) -> MetadataFuture<'_, Vec<User>> {
         now(Ok(vec![user("ada".into(), TenantId::new(1))]))
     }
     fn remove_user(&self, _: String) -> MetadataFuture<'_, ()> {
@@ -79,7 +80,11 @@ impl account_calls::Fake for Echo {
         let (id, secret) = new.given.expect("given");
         now(Ok(credential(id, secret, new.user)))
     }
-    fn keys(&self, _: Option<String>) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
+    fn keys(
+        &self,
+        _: Option<String>,
+        _: Option<Selection>,
+    ) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
         now(Ok(Vec::new()))
     }
     fn set_key_state(&self, _: String, _: AccessKeyState) -> MetadataFuture<'_, ()> {
@@ -106,7 +111,7 @@ fn calls_arrive() {
     let tenant = TenantId::new(5);
     let added = block_on(remote.add_user("ada".into(), tenant)).unwrap();
     assert_eq!(added, user("ada".into(), tenant));
-    assert_eq!(block_on(remote.users()).unwrap().len(), 1);
+    assert_eq!(block_on(remote.users(None)).unwrap().len(), 1);
     let refused = block_on(remote.remove_user("ada".into()));
     assert_eq!(refused, Err(MetadataError::UserInUse));
     let new = NewAccessKey {
@@ -119,8 +124,11 @@ fn calls_arrive() {
         (made.key.id.as_str(), made.secret.expose()),
         ("AK", "secret")
     );
-    assert_eq!(block_on(remote.keys(Some("ada".into()))), Ok(Vec::new()));
-    assert_eq!(block_on(remote.keys(None)), Ok(Vec::new()));
+    assert_eq!(
+        block_on(remote.keys(Some("ada".into()), None)),
+        Ok(Vec::new())
+    );
+    assert_eq!(block_on(remote.keys(None, None)), Ok(Vec::new()));
     let disable = remote.set_key_state("AK".into(), AccessKeyState::Disabled);
     assert_eq!(block_on(disable), Ok(()));
     let removed = block_on(remote.remove_key("AK".into()));

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use messages::accounts::Selection;
 use messages::accounts::*;
 use messages::metadata::*;
 use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
@@ -358,7 +359,7 @@ impl account_calls::Fake for Service {
         async { Err(MetadataError::UserExists) }.boxed()
     }
 
-    fn users(&self) -> MetadataFuture<'_, Vec<User>> {
+    fn users(&self, _: Option<Selection>) -> MetadataFuture<'_, Vec<User>> {
         self.session(Vec::new())
     }
 
@@ -370,7 +371,11 @@ impl account_calls::Fake for Service {
         async { Err(MetadataError::NoSuchUser) }.boxed()
     }
 
-    fn keys(&self, _: Option<String>) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
+    fn keys(
+        &self,
+        _: Option<String>,
+        _: Option<Selection>,
+    ) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
         self.session(Vec::new())
     }
 

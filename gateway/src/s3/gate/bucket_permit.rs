@@ -120,7 +120,7 @@ impl Permit<Whole> {
             LabelCatalogue::of_checked(label_names::read(&*accounts).await.map_err(failed)?);
         let keys = match self.requester() {
             Requester::User(caller) if caller.role_session().is_none() => {
-                let keys = async { accounts.keys(Some(caller.name().to_owned())).await };
+                let keys = async { accounts.keys(Some(caller.name().to_owned()), None).await };
                 self.asker.scope(keys).await.map_err(failed)?
             }
             Requester::User(caller) => {

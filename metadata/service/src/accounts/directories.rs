@@ -126,7 +126,7 @@ impl Accounts {
             let directory = self.unseal_directory(&offer.name, &sealed)?.directory;
             let mut roles = Vec::new();
             for name in directory.roles() {
-                roles.extend(self.roles(Some(name)).await?);
+                roles.extend(self.roles(Some(name), None).await?);
             }
             let unusable_roles = identity::unusable_roles(&directory, &roles);
             all.push(ApprovedDirectory {

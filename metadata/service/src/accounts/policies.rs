@@ -3,6 +3,7 @@
 use super::Accounts;
 use super::users::{cluster, random_user_id};
 use bytes::Bytes;
+use messages::accounts::Selection;
 use messages::metadata::MetadataError;
 use messages::policies::{
     HeldPolicy, MAX_DESCRIPTION_BYTES, MAX_USER_POLICY_BYTES, PolicyChange, PolicyHolder,
@@ -11,7 +12,7 @@ use messages::policies::{
 use metadata_core::keyring::accounts::description_of;
 use metadata_state::command::{ClusterCommand, PolicyCommand, SealedPolicy};
 use metadata_state::queries::policies::{
-    AppliedPolicy, attachments_of, policies_of, policy_holder,
+    AppliedPolicy, attachments_of, policy_holder, selected_policies,
 };
 use metadata_state::store::{Store, StoreError};
 use seal::access_key::PolicyContext;
@@ -131,14 +132,18 @@ impl Accounts {
     pub(crate) async fn policies(
         &self,
         holder: PolicyHolder,
+        only: Option<Selection>,
     ) -> Result<Vec<HeldPolicy>, MetadataError> {
         self.holder(&holder).await?;
         let read = move |store: &Store| {
+            let policies = selected_policies(store, &holder, only.as_ref())?;
             let attached = match &holder {
-                PolicyHolder::Tenant(tenant) => attachments_of(store, *tenant)?,
+                PolicyHolder::Tenant(tenant) if !matches!(only, Some(Selection::Bare(_))) => {
+                    attachments_of(store, *tenant, policies.iter().map(|it| it.name.clone()))?
+                }
                 _ => BTreeMap::new(),
             };
-            Ok::<_, StoreError>((policies_of(store, &holder)?, attached))
+            Ok::<_, StoreError>((policies, attached))
         };
         let (policies, mut attached) = self.core.read(read).await?;
         let open = |policy: AppliedPolicy| -> Result<HeldPolicy, MetadataError> {

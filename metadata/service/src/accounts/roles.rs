@@ -3,7 +3,7 @@
 use super::Accounts;
 use super::users::{cluster, owned_by, random_user_id};
 use bytes::Bytes;
-use messages::accounts::is_user_name;
+use messages::accounts::{Selection, is_user_name};
 use messages::metadata::MetadataError;
 use messages::policies::{PolicyChange, PolicyRefusal};
 use messages::roles::{
@@ -11,7 +11,7 @@ use messages::roles::{
 };
 use metadata_core::keyring::accounts::{DESCRIPTION, TRUST};
 use metadata_state::command::{ClusterCommand, PolicyCommand, RoleCommand};
-use metadata_state::store::{Store, StoreError};
+use metadata_state::queries::accounts;
 use metadata_state::tables::{ROLES, RoleRow};
 use seal::access_key::PolicyContext;
 
@@ -77,9 +77,17 @@ impl Accounts {
         self.core.propose(cluster(command)).await.map(drop)
     }
 
-    /// All roles, or the one with this name.
-    pub(crate) async fn roles(&self, name: Option<String>) -> Result<Vec<Role>, MetadataError> {
-        let rows = self.core.read(move |store| rows(store, name)).await?;
+    /// The selected roles, or the one with this name.
+    pub(crate) async fn roles(
+        &self,
+        name: Option<String>,
+        only: Option<Selection>,
+    ) -> Result<Vec<Role>, MetadataError> {
+        let only = name.as_deref().map(Selection::named).or(only);
+        let rows = self
+            .core
+            .read(move |store| accounts::roles(store, only.as_ref()))
+            .await?;
         let open = |(name, row): (String, RoleRow)| -> Result<Role, MetadataError> {
             let trust = row.trust.as_ref();
             let trust = trust.map(|sealed| self.open_text(&row.id, TRUST, sealed));
@@ -116,16 +124,6 @@ impl Accounts {
                 tracing::error!(role, %error, "a text of a role does not open");
                 MetadataError::RowDamaged
             })
-    }
-}
-
-fn rows(store: &Store, name: Option<String>) -> Result<Vec<(String, RoleRow)>, StoreError> {
-    match name {
-        None => ROLES.entries(store, &[]).collect(),
-        Some(name) => {
-            let row = ROLES.get(store, &name)?;
-            Ok(row.map(|row| (name, row)).into_iter().collect())
-        }
     }
 }
 

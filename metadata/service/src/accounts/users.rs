@@ -14,7 +14,7 @@ use super::Accounts;
 use bytes::Bytes;
 use messages::accounts::{
     AccessKeyInfo, AccessKeySecret, AccessKeyState, Credential, MAX_ACCESS_KEY_LENGTH,
-    NewAccessKey, PolicyDocument, User, is_access_key_id, is_user_name,
+    NewAccessKey, PolicyDocument, Selection, User, is_access_key_id, is_user_name,
 };
 use messages::metadata::MetadataError;
 use messages::policies::UserGroup;
@@ -24,7 +24,8 @@ use metadata_core::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
 use metadata_core::random;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::policies::{AppliedPolicy, all_groups, policies_for_user};
+use metadata_state::queries::accounts;
+use metadata_state::queries::policies::{AppliedPolicy, policies_for_user};
 use metadata_state::reply::{Refusal, Reply, not_approved};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -56,15 +57,18 @@ impl Accounts {
         Ok(())
     }
 
-    pub(crate) async fn users(&self) -> Result<Vec<User>, MetadataError> {
-        self.core.read(all_users).await
+    pub(crate) async fn users(&self, only: Option<Selection>) -> Result<Vec<User>, MetadataError> {
+        self.core
+            .read(move |store| accounts::users(store, only.as_ref()))
+            .await
     }
 
     pub(crate) async fn keys(
         &self,
         user: Option<String>,
+        only: Option<Selection>,
     ) -> Result<Vec<AccessKeyInfo>, MetadataError> {
-        self.core.read(move |store| keys(store, user)).await?
+        self.core.read(move |store| keys(store, user, only)).await?
     }
 
     pub(crate) async fn set_key_state(
@@ -81,8 +85,13 @@ impl Accounts {
         self.core.propose(cluster(remove)).await.map(drop)
     }
 
-    pub(crate) async fn groups(&self) -> Result<Vec<UserGroup>, MetadataError> {
-        self.core.read(all_groups).await
+    pub(crate) async fn groups(
+        &self,
+        only: Option<Selection>,
+    ) -> Result<Vec<UserGroup>, MetadataError> {
+        self.core
+            .read(move |store| accounts::groups(store, only.as_ref()))
+            .await
     }
 
     /// Gives every bucket of `from` to `to`, and returns how many there were. Both are values of `Bucket::owner`.
@@ -331,28 +340,34 @@ pub(super) fn random_user_id() -> String {
     hex::encode(random::<32>())
 }
 
-fn all_users(store: &Store) -> Result<Vec<User>, StoreError> {
-    let rows = USERS.scan(store, &[]);
-    rows.map(|row| row.map(|(_, row)| row.user)).collect()
-}
-
 type KeysResult = Result<Vec<AccessKeyInfo>, MetadataError>;
 
 /// The existing keys, of all users or of one.
-fn keys(store: &Store, user: Option<String>) -> Result<KeysResult, StoreError> {
+fn keys(
+    store: &Store,
+    user: Option<String>,
+    only: Option<Selection>,
+) -> Result<KeysResult, StoreError> {
     let mut keys = Vec::new();
     let mut tell = |row| match row {
         Some(AccessKeyRow::Held { key, .. }) => keys.push(key),
         Some(AccessKeyRow::Removed { .. }) | None => {}
     };
-    match user {
-        None => {
+    match (user, only) {
+        (None, Some(Selection::Named(ids))) => {
+            for id in ids {
+                tell(ACCESS_KEYS.get(store, &id)?);
+            }
+        }
+        (None, _) => {
             for row in ACCESS_KEYS.scan(store, &[]) {
                 tell(Some(row?.1));
             }
         }
-        Some(user) if !USERS.contains(store, &user)? => return Ok(Err(MetadataError::NoSuchUser)),
-        Some(user) => {
+        (Some(user), _) if !USERS.contains(store, &user)? => {
+            return Ok(Err(MetadataError::NoSuchUser));
+        }
+        (Some(user), _) => {
             for row in USER_KEYS.scan(store, &user.bytes()) {
                 tell(ACCESS_KEYS.get(store, &row?.1)?);
             }

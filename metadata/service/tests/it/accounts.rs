@@ -179,10 +179,10 @@ async fn secrets_come_back() {
     let disable = service.set_key_state(id.clone(), AccessKeyState::Disabled);
     disable.await.unwrap();
     assert_eq!(told().await.unwrap(), Some(made.clone()));
-    assert_eq!(service.keys(None).await.unwrap(), [made.key.clone()]);
+    assert_eq!(service.keys(None, None).await.unwrap(), [made.key.clone()]);
     service.remove_key(id.clone()).await.unwrap();
     assert_eq!(told().await.unwrap(), None);
-    assert_eq!(service.keys(None).await.unwrap(), []);
+    assert_eq!(service.keys(None, None).await.unwrap(), []);
     assert_eq!(service.credential("none".into()).await.unwrap(), None);
 
     let given = (
@@ -202,12 +202,12 @@ async fn what_is_malformed_is_refused() {
     let service = service();
     let alice = user_with_key(&service, "alice").await;
     let bob = user_with_key(&service, "bob").await;
-    let keys = |user: &str| service.keys(Some(user.to_owned()));
+    let keys = |user: &str| service.keys(Some(user.to_owned()), None);
     assert_eq!(keys("alice").await.unwrap(), [alice.key]);
     assert_eq!(keys("bob").await.unwrap(), [bob.key]);
     assert_eq!(keys("al").await, Err(MetadataError::NoSuchUser));
     let names: Vec<String> = service
-        .users()
+        .users(None)
         .await
         .unwrap()
         .into_iter()

@@ -179,7 +179,7 @@ async fn assume(
     accounts: &dyn AccountService,
     origin: SessionOrigin,
 ) -> Result<IssuedSession, MetadataError> {
-    let role = accounts.roles(Some("reader".into())).await?.remove(0);
+    let role = accounts.roles(Some("reader".into()), None).await?.remove(0);
     let role = Some(AssumedRole {
         id: role.id,
         name: role.name,

@@ -204,7 +204,7 @@ async fn later_users_inherit_nothing() {
     ] {
         service.change_policies(change).await.unwrap();
     }
-    let held = service.policies(user("alice")).await.unwrap();
+    let held = service.policies(user("alice"), None).await.unwrap();
     let held: Vec<_> = held
         .iter()
         .map(|policy| {
@@ -217,7 +217,7 @@ async fn later_users_inherit_nothing() {
         })
         .collect();
     assert_eq!(held, [("own", "B", 2, false), ("all", "C", 1, true)]);
-    let groups = service.groups().await.unwrap();
+    let groups = service.groups(None).await.unwrap();
     assert_eq!(groups.len(), 1);
     assert_eq!(
         (&*groups[0].name, &groups[0].members[..]),
@@ -276,7 +276,7 @@ async fn moved_policies_do_not_open() {
         let mut txn = machine.store.begin();
         POLICIES.put(&mut txn, &key, &row);
         machine.store.commit(txn.into_changes(), b"mark").unwrap();
-        let refused = service.policies(key.0).await;
+        let refused = service.policies(key.0, None).await;
         assert_eq!(refused, Err(MetadataError::RowDamaged));
     }
 }

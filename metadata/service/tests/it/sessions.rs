@@ -39,7 +39,7 @@ async fn service() -> (Service, String, Role) {
     let key = key_of(&service, "alice").await;
     service.change_policies(add_role("reader")).await.unwrap();
     let role = service
-        .roles(Some("reader".into()))
+        .roles(Some("reader".into()), None)
         .await
         .unwrap()
         .remove(0);
@@ -225,7 +225,7 @@ async fn sessions_end_with_what_they_come_from() {
     let gone = MetadataError::PolicyRefused(PolicyRefusal::NoSuchRole);
     assert_eq!(stale, Err(gone));
 
-    let role = service.roles(Some(name())).await.unwrap().remove(0);
+    let role = service.roles(Some(name()), None).await.unwrap().remove(0);
     let chained = service
         .issue_session(assume(origin(&user), &role, 3600))
         .await
@@ -362,14 +362,14 @@ async fn roles_change() {
     ] {
         assert_eq!(service.change_policies(change).await, answer);
     }
-    let changed = service.roles(None).await.unwrap();
+    let changed = service.roles(None, None).await.unwrap();
     let expected = Role {
         trust: Some("other".to_owned()),
         ..role
     };
     assert_eq!(changed, [expected]);
     service.change_policies(remove()).await.unwrap();
-    assert_eq!(service.roles(None).await, Ok(Vec::new()));
+    assert_eq!(service.roles(None, None).await, Ok(Vec::new()));
     assert!(matches!(
         service.change_policies(add_role("a b")).await,
         Err(MetadataError::Malformed(_))

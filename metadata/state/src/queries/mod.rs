@@ -1,5 +1,6 @@
 //! Read-only views of the rows. Values stay sealed and keys wrapped; callers verify and open them.
 
+pub mod accounts;
 pub mod blob_pieces;
 pub mod buckets;
 pub mod certificates;

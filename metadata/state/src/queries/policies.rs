@@ -1,12 +1,14 @@
 //! Which policies apply to a user or role.
 
+use crate::queries::accounts::own_policies;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     ATTACHED_POLICIES, GROUP_MEMBERS, POLICIES, PolicyRow, ROLES, TableKey, USER_GROUPS, USERS,
 };
 use bytes::Bytes;
-use messages::policies::{PolicyHolder, UserGroup};
+use messages::accounts::Selection;
+use messages::policies::PolicyHolder;
 use std::collections::BTreeMap;
 use types::id::TenantId;
 use types::sha256::LengthPrefixedHasher;
@@ -64,12 +66,23 @@ pub fn policies_of(
     rows: &impl Rows,
     holder: &PolicyHolder,
 ) -> Result<Vec<AppliedPolicy>, StoreError> {
+    selected_policies(rows, holder, None)
+}
+
+/// As [`policies_of`]. `only` selects among the holder's own policies.
+///
+/// # Errors
+/// When the store is broken.
+pub fn selected_policies(
+    rows: &impl Rows,
+    holder: &PolicyHolder,
+    only: Option<&Selection>,
+) -> Result<Vec<AppliedPolicy>, StoreError> {
     let Some((holder_id, tenant)) = policy_holder(rows, holder)? else {
         return Ok(Vec::new());
     };
     let mut policies = Vec::new();
-    for row in POLICIES.entries(rows, &holder.bytes()) {
-        let ((_, name), row) = row?;
+    for (name, row) in own_policies(rows, (holder, tenant), only)? {
         policies.push(AppliedPolicy {
             holder_id: holder_id.clone(),
             name,
@@ -91,19 +104,23 @@ pub fn policies_of(
     Ok(policies)
 }
 
-/// The users, groups and roles that a tenant's policies are attached to, by the name of the policy.
+/// The users, groups and roles that these policies of a tenant are attached to, by the name of the policy.
 ///
 /// # Errors
 /// When the store is broken.
 pub fn attachments_of(
     rows: &impl Rows,
     tenant: TenantId,
+    policies: impl IntoIterator<Item = String>,
 ) -> Result<BTreeMap<String, Vec<PolicyHolder>>, StoreError> {
-    let mut attached: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let policies = policies.into_iter();
+    let mut attached: BTreeMap<_, _> = policies.map(|name| (name, Vec::new())).collect();
     for row in ATTACHED_POLICIES.entries(rows, &[]) {
         let ((holder, policy), ()) = row?;
-        if policy_holder(rows, &holder)?.is_some_and(|(_, own)| own == tenant) {
-            attached.entry(policy).or_default().push(holder);
+        if let Some(holders) = attached.get_mut(&policy)
+            && policy_holder(rows, &holder)?.is_some_and(|(_, own)| own == tenant)
+        {
+            holders.push(holder);
         }
     }
     Ok(attached)
@@ -190,29 +207,4 @@ fn add_policies(hash: &mut LengthPrefixedHasher, policies: &[AppliedPolicy]) {
         hash.field(policy.name.as_bytes());
         hash.field(&policy.row.sealed);
     }
-}
-
-/// All groups of users, with their members.
-///
-/// # Errors
-/// When the store is broken.
-pub fn all_groups(rows: &impl Rows) -> Result<Vec<UserGroup>, StoreError> {
-    let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for row in GROUP_MEMBERS.entries(rows, &[]) {
-        let ((user, group), ()) = row?;
-        members.entry(group).or_default().push(user);
-    }
-    USER_GROUPS
-        .entries(rows, &[])
-        .map(|row| {
-            let (name, row) = row?;
-            Ok(UserGroup {
-                members: members.remove(&name).unwrap_or_default(),
-                name,
-                id: row.id,
-                tenant: row.tenant,
-                created: row.created,
-            })
-        })
-        .collect()
 }

@@ -14,7 +14,7 @@ use gateway::IssuedKey;
 use host::accounts::to_ini;
 use host::stdout::write_line;
 use messages::accounts::{
-    AccessKeyInfo, AccessKeyState, Credential, NewAccessKey, is_access_key_id,
+    AccessKeyInfo, AccessKeyState, Credential, NewAccessKey, Selection, is_access_key_id,
 };
 use messages::admin::ServerRole;
 use messages::{AccountService, AdminService};
@@ -133,7 +133,7 @@ async fn act(
             let keys = match learnt_by {
                 Some(gateway) => keys_learnt_by(servers, gateway).await?,
                 None => servers
-                    .keys(user)
+                    .keys(user, None)
                     .await
                     .context("listing the access keys")?,
             };
@@ -302,7 +302,7 @@ async fn remove(servers: &RemoteMetadata, json: bool, id: &str, dry_run: bool) -
 }
 
 async fn find(servers: &RemoteMetadata, id: &str) -> Result<AccessKeyInfo> {
-    let keys = servers.keys(None).await?;
+    let keys = servers.keys(None, Some(Selection::named(id))).await?;
     match keys.into_iter().find(|key| key.id == id) {
         Some(key) => Ok(key),
         None => bail!("there is no access key of that id; list them with `strongroom key ls`"),

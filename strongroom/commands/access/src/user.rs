@@ -101,7 +101,7 @@ async fn add(servers: &RemoteMetadata, json: bool, name: &str) -> Result<()> {
 }
 
 async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
-    let users = servers.users().await?;
+    let users = servers.users(None).await?;
     if json {
         return write_json(&users);
     }
@@ -122,7 +122,7 @@ async fn remove(servers: &RemoteMetadata, json: bool, name: &str) -> Result<()> 
 
 /// Checks whether the user could be removed. Buckets are not checked.
 async fn check(servers: &RemoteMetadata, json: bool, name: &str) -> Result<()> {
-    let keys = servers.keys(Some(name.to_owned())).await?;
+    let keys = servers.keys(Some(name.to_owned()), None).await?;
     if !keys.is_empty() {
         let ids: Vec<String> = keys.into_iter().map(|key| key.id).collect();
         bail!(

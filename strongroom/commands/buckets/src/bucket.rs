@@ -303,12 +303,12 @@ struct OwnerNames(std::collections::HashMap<String, String>);
 impl OwnerNames {
     async fn ask(servers: &RemoteMetadata) -> Result<Self> {
         let users = servers
-            .users()
+            .users(None)
             .await?
             .into_iter()
             .map(|it| (it.id, it.name));
         // Early builds know no roles.
-        let roles = servers.roles(None).await.into_iter().flatten();
+        let roles = servers.roles(None, None).await.into_iter().flatten();
         Ok(Self(
             users
                 .chain(roles.map(|it| (it.id, format!("role/{}", it.name))))

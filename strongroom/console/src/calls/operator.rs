@@ -49,8 +49,9 @@ pub(super) enum Asked {
 impl Call {
     pub(super) fn run(self, cluster: &Cluster) -> Result<Value> {
         Ok(match self {
-            Self::Roles {} => cluster
-                .ask(async |servers: &RemoteMetadata| Ok(json!(servers.roles(None).await?)))?,
+            Self::Roles {} => cluster.ask(async |servers: &RemoteMetadata| {
+                Ok(json!(servers.roles(None, None).await?))
+            })?,
             Self::Rehearse(asked) => {
                 let order = asked.order(cluster)?;
                 let (rehearsal, mut page) =

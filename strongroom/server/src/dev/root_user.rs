@@ -23,11 +23,11 @@ pub(super) async fn ensure_root_user(
     metadata: &dyn AccountService,
     leader: &MetadataServer,
 ) -> Result<()> {
-    let users = metadata.users().await?;
+    let users = metadata.users(None).await?;
     let Some(root) = find_or_make_root(users, metadata).await? else {
         return Ok(());
     };
-    if !metadata.keys(None).await?.is_empty() {
+    if !metadata.keys(None, None).await?.is_empty() {
         return Ok(());
     }
     let (id, secret) = load_or_make(credentials)?;

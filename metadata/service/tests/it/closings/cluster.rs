@@ -162,7 +162,7 @@ async fn a_list_of_an_earlier_build_says_what_it_lacks() {
     assert_eq!(access.unknown, UnknownChanges::OfAllButAccounts);
     assert_eq!(access.buckets, []);
     assert!(gateway.admits_operator(1));
-    assert_eq!(gateway.server.users().await.unwrap(), []);
+    assert_eq!(gateway.server.users(None).await.unwrap(), []);
 }
 
 /// A session stays ended if its key was disabled, and ends if its user's groups have changed. A removed identity provider

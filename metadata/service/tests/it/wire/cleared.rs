@@ -335,7 +335,7 @@ fn above_its_label_a_gateway_is_told_nothing() {
         for (id, told) in [(low_key, true), (own_key, true), (secret_key, false)] {
             let credential = bound.credential(id.clone()).await.unwrap();
             assert_eq!(credential.is_some(), told, "{id}");
-            let keys = bound.keys(None).await.unwrap();
+            let keys = bound.keys(None, None).await.unwrap();
             assert_eq!(keys.iter().any(|key| key.id == *id), told, "{id}");
         }
         for id in [secret_key.as_str(), "nobodys"] {
@@ -347,7 +347,7 @@ fn above_its_label_a_gateway_is_told_nothing() {
             assert_eq!(bound.remove_key(id.into()).await, gone);
         }
         refuses_what_is_over_all_labels(&bound, secret_key).await;
-        assert_eq!(all.keys(None).await.unwrap().len(), 3);
+        assert_eq!(all.keys(None, None).await.unwrap().len(), 3);
         assert_eq!(all.tenant_usages().await.unwrap().len(), 1);
     });
 }
@@ -446,7 +446,7 @@ fn what_a_gateway_learns_is_known() {
             let used = user.credential(made[0].id.clone()).await.unwrap();
             assert_eq!(used.unwrap().key, made[0]);
         }
-        user.keys(None).await.unwrap();
+        user.keys(None, None).await.unwrap();
         let learnt = async |gateway| operator.learnt_keys(NodeId::new(gateway)).await.unwrap();
         assert_eq!(learnt(101).await, made);
         assert_eq!(learnt(102).await, made[..1]);

@@ -152,8 +152,11 @@ fn set_policy(
     let known = POLICIES.get(txn, key)?;
     let before = known.as_ref().map_or(0, |row| row.length);
     check_length(txn, &key.0, before, document.length)?;
-    for holder in attached_to(txn, key)? {
-        check_length(txn, &holder, before, document.length)?;
+    // A new policy is attached to nobody.
+    if known.is_some() {
+        for holder in attached_to(txn, key)? {
+            check_length(txn, &holder, before, document.length)?;
+        }
     }
     let kept = known.as_ref().map(|row| row.description.clone());
     let row = PolicyRow {
@@ -214,7 +217,7 @@ fn attached_to(
 ) -> Result<Vec<PolicyHolder>, StoreError> {
     match holder {
         PolicyHolder::Tenant(tenant) => {
-            let mut attached = attachments_of(txn, *tenant)?;
+            let mut attached = attachments_of(txn, *tenant, [name.clone()])?;
             Ok(attached.remove(name).unwrap_or_default())
         }
         _ => Ok(Vec::new()),

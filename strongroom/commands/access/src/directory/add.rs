@@ -11,6 +11,7 @@ use client::RemoteMetadata;
 use host::process_end::Exit;
 use host::stdout::write_line;
 use identity::DirectoryClient;
+use messages::accounts::Selection;
 use messages::directories::{
     Directory, DirectoryChange, DirectoryCheck, DirectorySecrets, UnusableRoles,
 };
@@ -49,7 +50,8 @@ impl<'a> Addition<'a> {
         let client = client.with_context(|| path.display().to_string())?;
         let directory = client.directory();
         let present = known.find(&directory.name).ok().map(|it| &it.directory);
-        let roles = servers.roles(None).await.context("asking for the roles")?;
+        let roles = servers.roles(None, Some(Selection::Named(directory.roles())));
+        let roles = roles.await.context("asking for the roles")?;
         Ok(Self {
             path,
             names: &known.names,

@@ -64,7 +64,10 @@ pub(crate) async fn run(servers: &RemoteMetadata, json: bool, action: Action) ->
             );
             write_done(json, "added", &name, &next)
         }
-        Action::Ls => list(json, servers.groups().await.context("listing the groups")?),
+        Action::Ls => list(
+            json,
+            servers.groups(None).await.context("listing the groups")?,
+        ),
         Action::Rm { name } => {
             let remove = PolicyChange::RemoveGroup { name: name.clone() };
             servers

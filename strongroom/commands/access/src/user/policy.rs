@@ -70,7 +70,7 @@ pub(crate) async fn run(servers: &RemoteMetadata, json: bool, action: Action) ->
         })
     };
     let held = async |holder: Holder| {
-        let policies = servers.policies(holder.into()).await;
+        let policies = servers.policies(holder.into(), None).await;
         policies.context("listing the policies")
     };
     match action {

@@ -199,7 +199,7 @@ impl ArchiveSink {
     /// An active access key of the user. It is looked up for each file, so it can be replaced at any time.
     async fn access_key(&self) -> Result<Credential> {
         let user = &self.config.user;
-        let keys = self.server.keys(Some(user.clone())).await;
+        let keys = self.server.keys(Some(user.clone()), None).await;
         let mut keys = keys.with_context(|| format!("looking for the user {user}"))?;
         keys.retain(|key| key.state == AccessKeyState::Active);
         let Some(key) = keys.pop() else {
@@ -214,7 +214,10 @@ impl ArchiveSink {
     }
 
     async fn cover(&self, label: Label) -> Result<LabelCover> {
-        let (buckets, keys) = (self.server.buckets().await?, self.server.keys(None).await?);
+        let (buckets, keys) = (
+            self.server.buckets().await?,
+            self.server.keys(None, None).await?,
+        );
         let of_buckets = buckets.iter().map(|bucket| &bucket.label);
         let of_directories = self.server.accounts.directory_labels().await?;
         let of_keys = keys.iter().map(|key| &key.label);

@@ -38,19 +38,19 @@ impl Plan {
         let here = Here {
             servers,
             users: servers
-                .users()
+                .users(None)
                 .await?
                 .into_iter()
                 .map(|it| (it.name, it.tenant))
                 .collect(),
             groups: servers
-                .groups()
+                .groups(None)
                 .await?
                 .into_iter()
                 .map(|it| (it.name.clone(), it))
                 .collect(),
             in_use: servers
-                .keys(None)
+                .keys(None, None)
                 .await?
                 .into_iter()
                 .map(|key| key.user)
@@ -160,7 +160,10 @@ impl Here<'_> {
         if tenant != DEFAULT_TENANT {
             return Ok(Err("another tenant has this name".to_owned()));
         }
-        let (held, mut lacking) = (self.servers.policies(holder.clone()).await?, wanted.clone());
+        let (held, mut lacking) = (
+            self.servers.policies(holder.clone(), None).await?,
+            wanted.clone(),
+        );
         let other = held
             .into_iter()
             .find(|it| lacking.remove(&it.name).as_ref() != Some(&it.document));

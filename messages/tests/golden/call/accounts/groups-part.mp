@@ -1,0 +1,1 @@
+¤only¨GroupsOf£ada

@@ -1,0 +1,1 @@
+‚¤userÀ¤only¥Named‘¢AK

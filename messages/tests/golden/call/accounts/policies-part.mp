@@ -1,0 +1,1 @@
+‚¦holder¦Tenant¤only¤Bare§reading

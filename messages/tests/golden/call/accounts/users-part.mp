@@ -1,0 +1,1 @@
+¤only¤Pageƒ¦tenant¥after£ada¤most
