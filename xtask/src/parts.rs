@@ -332,6 +332,7 @@ mod tests {
         ("bench audit", MEASURES),
         ("bench disk-copy", MEASURES),
         ("bench crowd", MEASURES),
+        ("bench growth", MEASURES),
         ("bench beside", MEASURES),
         ("bench training", MEASURES),
         ("bench compare", READS_RUNS),

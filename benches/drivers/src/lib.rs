@@ -23,6 +23,7 @@ mod disk;
 mod disk_copy;
 mod document;
 mod epochs;
+mod growth;
 mod hall;
 mod import;
 mod links;
@@ -103,6 +104,8 @@ pub enum Bench {
     DiskCopy(disk_copy::Options),
     /// Measure a gateway with thousands of slow and fast clients at the same moment
     Crowd(crowd::Options),
+    /// Run each operation, command and call beside ten times the versions, buckets, users, policies and duplicates
+    Growth(growth::Options),
     /// Compare the processor time of PUT, GET and LIST with that of another build
     Beside {
         /// The other `strongroom`, built in release mode
@@ -161,6 +164,7 @@ pub fn run(what: Bench, guided_build: GuidedBuild) -> Result<()> {
         Bench::Audit(options) => audit::run(&Workspace::read()?, &options),
         Bench::DiskCopy(options) => disk_copy::run(&options),
         Bench::Crowd(options) => crowd::run(&Workspace::read()?, &options),
+        Bench::Growth(options) => growth::run(&Workspace::read()?, &options),
         Bench::Beside { program } => beside::run(&Workspace::read()?, &program),
         Bench::Training(options) => training::run(&Workspace::read()?, options),
         Bench::Compare { old, new } => compare::run(&old, &new),
