@@ -5,7 +5,7 @@ use messages::metadata::{AUTOMATIC_VERSIONS, MetadataError};
 use metadata_state::feature_level;
 use metadata_state::queries::changes::first_after;
 use metadata_state::queries::transfers::{
-    exports_of, permission, protection, received_by, versions_of_bucket,
+    exports_of, permission, protection, received_by, version_with_number, versions_of_bucket,
 };
 use metadata_state::queries::unsent::left_by;
 use metadata_state::store::{Store, StoreError};
@@ -28,22 +28,20 @@ pub(super) fn choose_version(
     number: u32,
     since: Option<u32>,
 ) -> Chosen {
-    let versions = versions_of_bucket(store, bucket)?;
     let find = |number| {
-        let found = versions
-            .iter()
-            .find(|(_, row)| row.name.version_number() == Some(number));
-        found.ok_or_else(|| refused(format!("the data set has no version v{number}")))
+        let missing = || refused(format!("the data set has no version v{number}"));
+        version_with_number(store, bucket, number).map(|found| found.ok_or_else(missing))
     };
+    let (version, base) = (find(number)?, since.map(find).transpose()?);
     let choose = || {
-        let ((id, row), base) = (find(number)?, since.map(find).transpose()?);
-        match base {
-            Some((_, base)) if !is_base_of(base, row) => Err(refused(
+        let ((id, row), base) = (version?, base.transpose()?);
+        match &base {
+            Some((_, base)) if !is_base_of(base, &row) => Err(refused(
                 "a difference needs an earlier version that has the same keys or all, and was named at feature level 8 or above; export the version whole",
             )),
             _ => Ok(Some(Choice {
-                dataset: Some(*id),
-                base: base.map(|(id, _)| *id),
+                dataset: Some(id),
+                base: base.map(|(id, _)| id),
             })),
         }
     };

@@ -11,7 +11,7 @@ use metadata_state::queries::changes::first_after;
 use metadata_state::queries::lag::lags;
 use metadata_state::queries::past_states::kept_states;
 use metadata_state::queries::transfers::{
-    exports_of, newest_confirmed, protection, site_of, versions_of_bucket,
+    exports_of, newest_confirmed, newest_versions, protection, site_of, versions_of_bucket,
 };
 use metadata_state::queries::unsent::left_by;
 use metadata_state::reply::{Reply, TransferRefusal};
@@ -86,7 +86,8 @@ fn transfers(store: &Store, bucket: BucketId) -> Result<BucketTransfers, StoreEr
         left_out.extend(Some(summary(store, export)?).filter(|it| it.count > 0));
     }
     let mut current = Vec::new();
-    for (_, row) in versions_of_bucket(store, bucket)? {
+    for version in newest_versions(store, bucket) {
+        let (_, row) = version?;
         if first_after(store, bucket, row.revision)?.is_some() {
             break;
         }

@@ -13,7 +13,9 @@ use messages::metadata::{
 use messages::recovery::RecoveryPublicKey;
 use messages::sites::{CaCertificate, LabelPair, Site, SiteIdentity};
 use metadata_state::queries::past_states::{MAX_NAMED_STATES, kept_states, unneeded_versions};
-use metadata_state::queries::transfers::versions_of_bucket;
+use metadata_state::queries::transfers::{
+    next_automatic_number, version_with_number, versions_of_bucket,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_metadata::command::{Command, IncomingTransfer, NamespaceCommand, TransferCommand};
@@ -282,4 +284,26 @@ fn an_erasure_may_take_the_room_of_transfers() {
     };
     assert_eq!(recall(false), Reply::Refused(Refusal::TooManyDatasets));
     assert!(matches!(recall(true), Reply::Dataset(_)));
+}
+
+/// To find one version, to number a state and to remove a version, the other versions are not read.
+#[test]
+fn one_version_among_many_costs_few_rows() {
+    let mut world = World::new();
+    let bucket = world.bucket;
+    // The next number follows the newest automatic one, and skips those that are taken.
+    let automatic = [8, 9, 7].map(|it| AUTOMATIC_VERSIONS + it);
+    for number in (1..=200).chain(automatic) {
+        assert!(matches!(world.name_dataset(number), Reply::Dataset(_)));
+    }
+    let store = &world.machine.store;
+    let before = store.rows_read();
+    let next = next_automatic_number(store, bucket).unwrap();
+    assert_eq!(next, AUTOMATIC_VERSIONS + 10);
+    assert!(version_with_number(store, bucket, 201).unwrap().is_none());
+    let (id, row) = version_with_number(store, bucket, 5).unwrap().unwrap();
+    assert_eq!(row.name.version_number(), Some(5));
+    assert_eq!(world.drop_dataset(id), Reply::Done);
+    let rows = world.machine.store.rows_read() - before;
+    assert!(rows < 100, "{rows}");
 }

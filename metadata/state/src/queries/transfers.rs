@@ -7,11 +7,12 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::TableKey;
 use crate::tables::{
-    BUCKET_USAGE, BUCKETS, BucketRow, DATASETS, DROPPED_DATASETS, DatasetRow, EXPORT_APPROVALS,
-    EXPORTS, ExportRow, MIRRORS, MirrorRow, NAMED_REVISIONS, RECEIVED, SITES,
+    BUCKET_NAMES, BUCKET_USAGE, BUCKETS, BucketRow, DATASETS, DROPPED_DATASETS, DatasetRow,
+    EXPORT_APPROVALS, EXPORTS, ExportRow, MIRRORS, MirrorRow, NAMED_REVISIONS, RECEIVED, SITES,
 };
 use messages::metadata::{AUTOMATIC_VERSIONS, Bucket, MirrorStage, Protection};
 use messages::sites::{ExportApproval, Site};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use types::id::BucketId;
 use types::{ClusterId, Label};
@@ -152,21 +153,70 @@ pub fn versions_of_bucket(
     rows: &impl Rows,
     bucket: BucketId,
 ) -> Result<Vec<(BucketId, DatasetRow)>, StoreError> {
-    let with_row = |id| Ok((id, DATASETS.get(rows, &id)?.ok_or(StoreError::Damaged)?));
-    NAMED_REVISIONS
-        .scan(rows, &bucket.bytes())
-        .map(|named| with_row(named?.1.dataset))
-        .collect()
+    newest_versions(rows, bucket).collect()
+}
+
+/// As [`versions_of_bucket`], for a caller that stops early.
+pub fn newest_versions(
+    rows: &impl Rows,
+    bucket: BucketId,
+) -> impl Iterator<Item = Result<(BucketId, DatasetRow), StoreError>> {
+    let with_row = move |id| Ok((id, DATASETS.get(rows, &id)?.ok_or(StoreError::Damaged)?));
+    let named = NAMED_REVISIONS.scan(rows, &bucket.bytes());
+    named.map(move |named| with_row(named?.1.dataset))
+}
+
+/// # Errors
+/// When the store is broken.
+pub fn version_with_number(
+    rows: &impl Rows,
+    bucket: BucketId,
+    number: u32,
+) -> Result<Option<(BucketId, DatasetRow)>, StoreError> {
+    let key = BUCKETS
+        .get(rows, &bucket)?
+        .and_then(|BucketRow { bucket, .. }| {
+            Some((bucket.name.of_version(number)?, bucket.label.digest()))
+        });
+    let id = key.map(|key| BUCKET_NAMES.get(rows, &key)).transpose()?;
+    let Some(id) = id.flatten() else {
+        return Ok(None);
+    };
+    Ok(live_dataset(rows, bucket, id)?.map(|row| (id, row)))
+}
+
+/// The numbers of a bucket's versions from [`AUTOMATIC_VERSIONS`] on, the newest first.
+fn automatic_numbers(rows: &impl Rows, bucket: BucketId) -> Result<Vec<u32>, StoreError> {
+    let source = BUCKETS.get(rows, &bucket)?;
+    let Some(first) = source.and_then(|row| row.bucket.name.of_version(AUTOMATIC_VERSIONS)) else {
+        return Ok(Vec::new());
+    };
+    // All these numbers have ten digits, of which the first is the same. Keys of shorter names are skipped unread.
+    let (name, key_length) = (
+        first.as_str().as_bytes(),
+        (first.clone(), [0_u8; 32]).bytes().len(),
+    );
+    let mut found = Vec::new();
+    for row in BUCKET_NAMES.scan(rows, &name[..name.len() - 9]) {
+        let (key, id) = row?;
+        if key.len() == key_length
+            && let Some(row) = live_dataset(rows, bucket, id)?
+        {
+            found.extend(
+                row.name
+                    .version_number()
+                    .map(|it| (Reverse(row.revision), it)),
+            );
+        }
+    }
+    found.sort_unstable();
+    Ok(found.into_iter().map(|(_, number)| number).collect())
 }
 
 /// # Errors
 /// When the store is broken.
 pub fn next_automatic_number(rows: &impl Rows, bucket: BucketId) -> Result<u32, StoreError> {
-    let versions = versions_of_bucket(rows, bucket)?;
-    let taken: Vec<u32> = versions
-        .iter()
-        .filter_map(|(_, row)| row.name.version_number())
-        .collect();
+    let taken = automatic_numbers(rows, bucket)?;
     // After the newest of them, so that an owner's v4294967295 does not use all up.
     let newest = taken
         .iter()

@@ -18,14 +18,15 @@ use crate::queries::past_states::{
 };
 use crate::queries::time::cluster_time_ms;
 use crate::queries::transfers::{
-    is_base_of_replication, live_dataset, next_automatic_number, versions_of_bucket,
+    is_base_of_replication, live_dataset, newest_versions, next_automatic_number,
+    versions_of_bucket,
 };
 use crate::reply::{MAX_DATASETS, Refusal, Reply, TransferRefusal};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     AUTOMATIC, AutomaticRow, BUCKETS, DATASETS, DatasetRow, PAST_STATES, PAST_STATES_ENDED,
-    PastStateRow, REVISION,
+    PastStateRow, REVISION, TableKey,
 };
 use messages::metadata::AUTOMATIC_VERSIONS;
 use types::id::BucketId;
@@ -86,10 +87,10 @@ pub(super) fn remove_for_client(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult 
         // The destruction will no longer find its identity.
         destroyed::note_version(txn, id, &dataset)?;
     }
-    let number = next_automatic_number(txn, bucket)?;
     let Some(row) = successor else {
         return datasets::drop(txn, id);
     };
+    let number = next_automatic_number(txn, bucket)?;
     let renamed = datasets::rename(txn, id, number)?;
     AUTOMATIC.put(txn, &(bucket, renamed), &row);
     Ok(Reply::Done)
@@ -146,10 +147,9 @@ pub(super) fn lack_a_later_version(rows: &impl Rows, bucket: BucketId) -> Result
     if !has_any(rows, bucket)? {
         return Ok(false);
     }
-    let whole = versions_of_bucket(rows, bucket)?
-        .into_iter()
-        .filter(|(_, row)| row.prefix.is_none());
-    let newest = whole.map(|(_, row)| row.revision).max();
+    let mut versions = newest_versions(rows, bucket);
+    let whole = versions.find(|it| !matches!(it, Ok((_, row)) if row.prefix.is_some()));
+    let newest = whole.transpose()?.map(|(_, row)| row.revision);
     is_shown_by_any(rows, bucket, newest.map_or(0, |it| it + 1)..u64::MAX)
 }
 
@@ -187,11 +187,15 @@ pub(in crate::apply) fn forget_ended(
 
 /// The version that keeps what a removed one has of past states: the next state after it, or else the newest version.
 pub(super) fn heir(rows: &impl Rows, removed: &DatasetRow) -> Result<Option<BucketId>, StoreError> {
-    let versions = versions_of_bucket(rows, removed.source)?;
-    for (id, row) in versions.iter().rev() {
-        if row.revision > removed.revision && AUTOMATIC.contains(rows, &(removed.source, *id))? {
-            return Ok(Some(*id));
-        }
+    let mut later = Vec::new();
+    for row in AUTOMATIC.entries(rows, &removed.source.bytes()) {
+        let ((bucket, id), _) = row?;
+        let state = live_dataset(rows, bucket, id)?.filter(|it| it.revision > removed.revision);
+        later.extend(state.map(|it| (it.revision, id)));
     }
-    Ok(versions.first().map(|(id, _)| *id))
+    if let Some((_, id)) = later.into_iter().min() {
+        return Ok(Some(id));
+    }
+    let newest = newest_versions(rows, removed.source).next().transpose()?;
+    Ok(newest.map(|(id, _)| id))
 }
