@@ -77,8 +77,11 @@ impl Usage {
 
     /// A tenant exists if it has users, buckets or a quota. These are in both halves, so no command can check it.
     pub(super) async fn require_tenant(&self, tenant: TenantId) -> Result<(), MetadataError> {
-        let known = self.core.read(tenant_usages).await?;
-        match known.iter().any(|known| known.tenant == tenant) {
+        match self
+            .core
+            .read(move |store| is_tenant(store, tenant))
+            .await?
+        {
             true => Ok(()),
             false => Err(MetadataError::NoSuchTenant),
         }
@@ -111,6 +114,19 @@ fn bucket_usage(store: &Store, bucket: Bucket) -> Result<BucketUsage, StoreError
             }),
         bucket,
     })
+}
+
+/// Whether [`tenant_usages`] has it. It stops at the first sign of the tenant.
+fn is_tenant(store: &Store, tenant: TenantId) -> Result<bool, StoreError> {
+    if TENANT_USAGE.get(store, &tenant)?.unwrap_or_default() != TenantUsageRow::default() {
+        return Ok(true);
+    }
+    let users = USERS.scan(store, &[]).map(|row| Ok(row?.1.user.tenant));
+    let buckets = BUCKETS.scan(store, &[]).map(|row| Ok(row?.1.bucket.tenant));
+    let mut tenants = users.chain(buckets);
+    let found: Option<Result<_, StoreError>> =
+        tenants.find(|it| !matches!(it, Ok(other) if *other != tenant));
+    Ok(found.transpose()?.is_some())
 }
 
 /// All tenants, by number.

@@ -220,3 +220,24 @@ async fn a_tenants_quota_is_over_all_of_its_buckets() {
         .await;
     assert_eq!(gone, Err(MetadataError::NoSuchBucket));
 }
+
+/// To know that a tenant exists, one of its users is enough.
+#[tokio::test]
+async fn a_quota_of_a_tenant_reads_few_users() {
+    let (gateway, tenant) = (Gateway::new().await, TenantId::new(2));
+    for number in 0..200 {
+        let added = gateway.server.add_user(number.to_string(), tenant);
+        added.await.unwrap();
+    }
+    gateway
+        .limit(QuotaHolder::Tenant(TENANT), at_most(1))
+        .await
+        .unwrap();
+    let before = gateway.store().rows_read();
+    gateway
+        .server
+        .set_quota(QuotaHolder::Tenant(tenant), at_most(1))
+        .await
+        .unwrap();
+    assert!(gateway.store().rows_read() - before < 100);
+}
