@@ -5,7 +5,7 @@
 //! waiting time. Operators can name what is deleted first.
 
 use super::copies::{CopyHolder, CopyPage, CopyPosition};
-use super::metadata::WallTime;
+use super::metadata::{Bucket, WallTime};
 use super::records::{RecordVersion, TargetFinding};
 use super::recovery::RecoveryKeyId;
 use super::service::service;
@@ -366,6 +366,9 @@ service! {
         /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn find_copies(target: DestructionTarget, from: Option<CopyPosition>) -> CopyPage;
+        /// The buckets from which anything was copied. Servers of older builds answer `NoSuchCall`.
+        #[call(Idempotent, by: Operator, audit: Read, scope: none)]
+        fn copy_sources() -> Vec<Bucket>;
         /// Resolves a takedown, in all buckets.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn resolve_takedown(step: ResolveStep) -> ResolvedPage;

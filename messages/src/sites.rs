@@ -2,7 +2,7 @@
 
 use super::service::service;
 use crate::destruction::DestructionTarget;
-use crate::metadata::ReplicationLag;
+use crate::metadata::{Bucket, ReplicationLag};
 use crate::recovery::RecoveryPublicKey;
 use serde::{Deserialize, Serialize};
 use types::id::ErasureRequestId;
@@ -141,6 +141,9 @@ pub struct OutstandingErasure {
 pub struct SitesReport {
     pub sites: Vec<Site>,
     pub approvals: Vec<ExportApproval>,
+    /// The buckets of the approvals, as far as they exist. Earlier builds send none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub buckets: Vec<Bucket>,
     pub lags: Vec<ReplicationLag>,
     /// Those that no destruction here names yet.
     pub erasures: Vec<RequestedErasure>,

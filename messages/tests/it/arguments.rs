@@ -451,6 +451,7 @@ fn member_calls(line: &Line) {
     send(line.destroy("the project has ended".into(), 86_400_000, vec![target()]));
     let position = copies::CopyPosition(b"position"[..].into());
     send(line.find_copies(target(), Some(position)));
+    send(line.copy_sources());
     send(line.plan_deletion(
         target(),
         86_400_000,

@@ -142,6 +142,7 @@ fn erased(ranges: Vec<(u64, u64)>) -> Attributes {
 fn messages_about_sites() {
     let report = SitesReport {
         more_erasures: 0,
+        buckets: Vec::new(),
         sites: vec![site()],
         approvals: vec![ExportApproval {
             scope: scope(),

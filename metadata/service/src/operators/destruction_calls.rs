@@ -11,7 +11,7 @@ use messages::destruction::{
     DeletionPlan, Destruction, DestructionReceipt, DestructionRequest, DestructionStage,
     DestructionTarget, PlanPosition,
 };
-use messages::metadata::MetadataError;
+use messages::metadata::{Bucket, MetadataError};
 use messages::records::{RecordVersion, TargetOutcome};
 use messages::resolution::{ResolveStep, ResolvedPage};
 use messages::takedown::{ListEntry, ListSummary};
@@ -20,7 +20,7 @@ use metadata_core::keyring::targets::{DestroyedTarget, NamedTargets};
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::{DestructionCommand, ListCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::copies::CopySearch;
+use metadata_state::queries::copies::{CopySearch, source_buckets};
 use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::targets::next_target;
 use metadata_state::queries::ring_seals::{old_accounts, old_bucket_keys, old_named_keys};
@@ -191,6 +191,10 @@ impl CallingOperator {
             sent: search.sent_buckets.iter().copied().collect(),
             next: (!search.is_done()).then(|| CopyPosition(codec::encode(&search).into())),
         })
+    }
+
+    async fn copy_sources(&self) -> Result<Vec<Bucket>, MetadataError> {
+        self.server().read(source_buckets).await
     }
 
     async fn resolve_takedown(&self, step: ResolveStep) -> Result<ResolvedPage, MetadataError> {

@@ -4,7 +4,7 @@ use super::{Transfers, refused};
 use messages::metadata::MetadataError;
 use messages::recovery::RecoveryPublicKey;
 use messages::sites::{
-    ExportScope, OutstandingExports, Site, SiteIdentity, SitesHealth, SitesReport,
+    ExportApproval, ExportScope, OutstandingExports, Site, SiteIdentity, SitesHealth, SitesReport,
 };
 use metadata_state::command::TransferCommand;
 use metadata_state::queries::lag::lags;
@@ -50,15 +50,19 @@ impl Transfers {
         let outstanding = self.outstanding_erasures().await?;
         self.core
             .read(move |store| {
+                let approvals = EXPORT_APPROVALS.scan(store, &[]).map(|row| Ok(row?.1));
+                let approvals = approvals.collect::<Result<Vec<ExportApproval>, StoreError>>()?;
+                let mut buckets = Vec::new();
+                for id in BTreeSet::from_iter(approvals.iter().map(|it| it.scope.bucket)) {
+                    buckets.extend(BUCKETS.get(store, &id)?.map(|row| row.bucket));
+                }
                 Ok(SitesReport {
                     sites: SITES
                         .scan(store, &[])
                         .map(|row| Ok(row?.1))
                         .collect::<Result<_, StoreError>>()?,
-                    approvals: EXPORT_APPROVALS
-                        .scan(store, &[])
-                        .map(|row| Ok(row?.1))
-                        .collect::<Result<_, StoreError>>()?,
+                    approvals,
+                    buckets,
                     lags: lags(store, &[])?,
                     erasures,
                     outstanding,

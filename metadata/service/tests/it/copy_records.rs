@@ -7,7 +7,7 @@ use crate::uploads::rows;
 use messages::MetadataService;
 use messages::destruction::{DeletionPlan, DestructionTarget};
 use messages::metadata::{Bucket, CommitPart, CopyPart, CopySource};
-use strongroom_metadata::copies::CopySearch;
+use strongroom_metadata::copies::{CopySearch, source_buckets};
 use strongroom_metadata::deletion_plan::count_page;
 use strongroom_metadata::tables::{COPIES, NAMESPACE_LEVEL};
 use types::codec;
@@ -77,6 +77,30 @@ fn object(bucket: &Bucket, name: &str) -> DestructionTarget {
         name: bucket.name.clone(),
         key: key(name),
     }
+}
+
+/// The sources of copies are found without reading the other buckets, or all records.
+#[tokio::test(start_paused = true)]
+async fn sources_cost_two_rows_each() {
+    let mut gateway = gateway(SHORT).await;
+    let corpus = gateway.enter("corpus").await;
+    let mut copy = gateway.put_copy("a", None).await;
+    let original = copy.clone();
+    let fork = gateway.enter("fork").await;
+    for number in 0..10 {
+        copy = gateway.put_copy(&number.to_string(), Some(&original)).await;
+    }
+    for number in 0..10 {
+        gateway.enter(&format!("other-{number}")).await;
+    }
+    gateway.put_copy("a", Some(&copy)).await;
+    let before = gateway.store().rows_read();
+    let sources = source_buckets(gateway.store()).unwrap();
+    assert_eq!(gateway.store().rows_read() - before, 4);
+    assert_eq!(
+        Vec::from_iter(sources.iter().map(|it| it.id)),
+        [corpus.id, fork.id]
+    );
 }
 
 /// Objects and parts are found, copied by value or by reference, and each only from its own source.

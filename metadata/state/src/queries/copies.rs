@@ -21,6 +21,7 @@ use crate::tables::{
 use bytes::Bytes;
 use messages::copies::{CopiedObject, CopyHolder};
 use messages::destruction::DestructionTarget;
+use messages::metadata::Bucket;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::id::{BucketId, VersionId};
@@ -256,6 +257,20 @@ impl CopySearch {
             self.pending.push(RecordRange { from, to, after });
         }
     }
+}
+
+/// The buckets from which anything was copied, by id. It reads one record of each.
+///
+/// # Errors
+/// When the store is broken.
+pub fn source_buckets(rows: &impl Rows) -> Result<Vec<Bucket>, StoreError> {
+    let (mut from, mut buckets) = (Vec::new(), Vec::new());
+    while let Some(record) = COPIES.entries_between(rows, &from, &[0xff; 9]).next() {
+        let ((source, _, _), _) = record?;
+        buckets.extend(BUCKETS.get(rows, &source.bucket)?.map(|row| row.bucket));
+        from = prefix_end(&source.bucket.bytes()).ok_or(StoreError::Damaged)?;
+    }
+    Ok(buckets)
 }
 
 /// Whether a version that belongs to a target has a copy outside of it. A version with very many records counts as

@@ -5,6 +5,7 @@ use client::RemoteMetadata;
 use messages::UsageService;
 use messages::metadata::Bucket;
 use messages::usage::BucketUsage;
+use std::collections::BTreeSet;
 use types::{BucketId, BucketName};
 
 pub async fn find_bucket(
@@ -32,6 +33,22 @@ pub async fn all_buckets(servers: &RemoteMetadata) -> Result<Vec<Bucket>> {
     let buckets = servers.bucket_usages(None).await;
     let buckets = buckets.context("listing the buckets")?;
     Ok(buckets.into_iter().map(|of| of.bucket).collect())
+}
+
+/// All buckets that have one of these names.
+pub async fn buckets_among(
+    servers: &RemoteMetadata,
+    names: &BTreeSet<&str>,
+) -> Result<Vec<Bucket>> {
+    let mut buckets = Vec::new();
+    for name in names {
+        if let Ok(name) = BucketName::try_from((*name).to_owned()) {
+            let found = servers.bucket_usages(Some(name)).await;
+            let found = found.context("listing the buckets")?;
+            buckets.extend(found.into_iter().map(|of| of.bucket));
+        }
+    }
+    Ok(buckets)
 }
 
 /// All buckets of a name. Fails if there is none.

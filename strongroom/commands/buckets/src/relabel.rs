@@ -2,16 +2,18 @@
 
 use crate::whereabouts::{BRIEFLY, Whereabouts, whole};
 use anyhow::Result;
-use cli::client::buckets::all_buckets;
+use cli::client::buckets::{all_buckets, buckets_among};
 use cli::client::label_names::{LabelArg, names_at};
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use host::stdout::write_line;
-use messages::LabelNames;
+use messages::destruction::DestructionTarget;
 use messages::labels::{Relabel, Relabelled};
 use messages::metadata::Bucket;
+use messages::{Destructions, LabelNames};
 use serde_json::json;
 use std::collections::BTreeSet;
+use std::slice;
 use types::Label;
 
 pub(crate) async fn run(
@@ -29,11 +31,14 @@ pub(crate) async fn run(
         to: to.clone(),
         reason,
     };
-    let before = all_buckets(servers).await?;
+    let may_raise = to != Label::default() && (bucket.label == to || !bucket.label.dominates(&to));
+    let before = match may_raise {
+        true => with_copies(servers, bucket).await?,
+        false => Vec::new(),
+    };
     let relabelled = servers.relabel(change).await?;
     if matches!(relabelled, Relabelled::Done)
-        && to != Label::default()
-        && (bucket.label == to || !bucket.label.dominates(&to))
+        && may_raise
         && let Err(error) = report_related(servers, &before, bucket, &to).await
     {
         eprintln!("other buckets and sites may have the data under the lower label: {error:#}");
@@ -55,6 +60,17 @@ pub(crate) async fn run(
     })
 }
 
+/// At least the buckets that have copies of this one. A raise does not wait for a long search.
+async fn with_copies(servers: &RemoteMetadata, bucket: &Bucket) -> Result<Vec<Bucket>> {
+    match servers.find_copies(whole(bucket), None).await {
+        Ok(page) if page.next.is_none() => {
+            let names = page.buckets.iter().map(|it| it.name.as_str()).collect();
+            buckets_among(servers, &names).await
+        }
+        _ => all_buckets(servers).await,
+    }
+}
+
 /// Names the related buckets that have risen, too, and those that are still below the label.
 async fn report_related(
     servers: &RemoteMetadata,
@@ -62,12 +78,17 @@ async fn report_related(
     bucket: &Bucket,
     label: &Label,
 ) -> Result<()> {
-    let (all, target) = (all_buckets(servers).await?, whole(bucket));
-    let found = Whereabouts::of(servers, &all, &target, BRIEFLY).await?;
+    let target = whole(bucket);
+    let found = Whereabouts::of(servers, slice::from_ref(bucket), &target, BRIEFLY).await?;
+    let names = found.all().filter_map(|it| match it {
+        DestructionTarget::Bucket { name, .. } => Some(name.as_str()),
+        _ => None,
+    });
+    let now = buckets_among(servers, &names.collect()).await?;
     for other in found.all() {
         let is_below = |it: &Bucket| other.is_bucket(it.id) && !it.label.dominates(label);
         let id = other.bucket().number();
-        if all.iter().any(is_below) {
+        if now.iter().any(is_below) {
             eprintln!(
                 "WARNING: the {other}#{id} is related to this bucket by copies, and its label does not cover the new one. If it should, raise that, too"
             );

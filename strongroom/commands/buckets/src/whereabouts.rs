@@ -5,6 +5,7 @@
 
 use crate::resolution::{Resolution, line_of};
 use anyhow::Result;
+use cli::client::buckets::all_buckets;
 use client::RemoteMetadata;
 use messages::copies::{CopyHolder, CopyPage};
 use messages::destruction::DestructionTarget;
@@ -29,7 +30,7 @@ pub(crate) struct Whereabouts {
 }
 
 impl Whereabouts {
-    /// Warns if the search has ended early.
+    /// `buckets` has at least that of the target. Warns if the search has ended early.
     pub(crate) async fn of(
         servers: &RemoteMetadata,
         buckets: &[Bucket],
@@ -52,7 +53,11 @@ impl Whereabouts {
             .iter()
             .find(|it| target.is_bucket(it.id))
             .map(|it| it.tenant);
-        for other in buckets
+        let sources = match servers.copy_sources().await {
+            Err(MetadataError::NoSuchCall) => all_buckets(servers).await?,
+            sources => sources?,
+        };
+        for other in sources
             .iter()
             .filter(|it| Some(it.tenant) == tenant && !target.is_bucket(it.id))
             .map(whole)

@@ -2,7 +2,7 @@
 
 use crate::whereabouts::{BRIEFLY, Whereabouts, whole};
 use anyhow::Result;
-use cli::client::buckets::all_buckets;
+use cli::client::buckets::buckets_among;
 use client::RemoteMetadata;
 use messages::destruction::DestructionTarget;
 use messages::trail::AuditFilter;
@@ -31,7 +31,7 @@ fn identity(filter: &AuditFilter) -> (Vec<String>, Option<String>) {
 /// Whatever else has the bytes is named as not covered: another bucket
 /// may hold much that is unrelated, and another site has its own audit.
 pub(super) async fn find(servers: &RemoteMetadata, own: &AuditFilter) -> Result<Related> {
-    let (buckets, named) = (all_buckets(servers).await?, own.buckets[0].as_str());
+    let named = own.buckets[0].as_str();
     let source = types::name::split_version(named).map_or(named, |it| it.0);
     let (mut objects, mut others) = (BTreeSet::new(), BTreeSet::new());
     let mut related = Related::default();
@@ -42,8 +42,8 @@ pub(super) async fn find(servers: &RemoteMetadata, own: &AuditFilter) -> Result<
             Vec::from_iter(forms.filter_map(|it| ObjectKey::try_from(it).ok().map(Some)))
         }
     };
-    let is_named = |name: &str| [named, source].contains(&name);
-    let asked = buckets.iter().filter(|it| is_named(it.name.as_str()));
+    let buckets = buckets_among(servers, &[named, source].into()).await?;
+    let asked = buckets.iter();
     for (bucket, key) in asked.flat_map(|bucket| keys.iter().map(move |key| (bucket, key))) {
         let target = match key.clone() {
             None => whole(bucket),

@@ -4,7 +4,7 @@ use super::plans;
 use super::targets::ObjectArg;
 use crate::whereabouts::{Whereabouts, senders_of};
 use anyhow::Result;
-use cli::client::buckets::all_buckets;
+use cli::client::buckets::buckets_among;
 use cli::client::cluster::Cluster;
 use cli::output::display::{size, table};
 use cli::output::json_text::write_json;
@@ -145,7 +145,9 @@ async fn exports_of_gone_copies(
 type Row = (&'static str, String, String, String);
 
 fn rows_of(cluster: &Cluster, object: &ObjectArg) -> Result<Vec<Row>> {
-    let buckets = cluster.ask(all_buckets)?;
+    let names = [object.bucket.name.as_str()].into();
+    let buckets =
+        cluster.ask(async |servers: &RemoteMetadata| buckets_among(servers, &names).await)?;
     let record = object.record(&buckets, None)?;
     let Whereabouts { copies, equals } = cluster.ask(async |servers: &RemoteMetadata| {
         Whereabouts::of(servers, &buckets, &record, None).await

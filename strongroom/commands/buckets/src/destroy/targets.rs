@@ -3,7 +3,7 @@
 use super::list_file;
 use crate::resolution::line_of;
 use anyhow::{Context, Result, bail, ensure};
-use cli::client::buckets::all_buckets;
+use cli::client::buckets::{all_buckets, buckets_among};
 use cli::client::cluster::Cluster;
 use cli::client::label_names::LabelArg;
 use client::RemoteMetadata;
@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::PathBuf;
 use std::str::FromStr;
+use types::name::split_version;
 use types::server_names::shell_word as quoted;
 use types::{BucketId, BucketName, ObjectKey, VersionId};
 
@@ -60,7 +61,7 @@ pub(super) struct Selection {
 /// `corpus`, or `corpus#17` if several buckets are called that.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BucketArg {
-    name: BucketName,
+    pub(super) name: BucketName,
     id: Option<BucketId>,
 }
 
@@ -179,7 +180,7 @@ impl Selection {
         &self,
         cluster: &Cluster,
     ) -> Result<(Vec<DestructionTarget>, Vec<ListLine>)> {
-        let buckets = cluster.ask(all_buckets)?;
+        let buckets = self.buckets(cluster)?;
         let named = || {
             buckets
                 .iter()
@@ -228,6 +229,22 @@ impl Selection {
         let whole = whole.into_iter();
         found.extend(whole.map(|(id, name)| DestructionTarget::Bucket { id, name }));
         Ok((found, self.lines(cluster, &buckets)?))
+    }
+
+    /// The buckets that it may mean.
+    fn buckets(&self, cluster: &Cluster) -> Result<Vec<Bucket>> {
+        if self.label.is_some() {
+            return cluster.ask(all_buckets);
+        }
+        let shards = self.erase_member.iter().step_by(2).map(|it| it.parse());
+        let shards: Vec<ObjectArg> = shards.collect::<Result<_>>()?;
+        let objects = self.object.iter().chain(&self.erase).chain(&shards);
+        let named = self.bucket.iter().chain(&self.follow).chain(&self.within);
+        let named = named.chain(objects.map(|it| &it.bucket));
+        let mut names = BTreeSet::from_iter(named.map(|it| it.name.as_str()));
+        let versions = self.dataset.iter().map(|it| it.name.as_str());
+        names.extend(versions.filter_map(split_version).map(|(source, _)| source));
+        cluster.ask(async |servers: &RemoteMetadata| buckets_among(servers, &names).await)
     }
 
     fn lines(&self, cluster: &Cluster, buckets: &[Bucket]) -> Result<Vec<ListLine>> {

@@ -321,12 +321,12 @@ fn pairs_text(site: &Site, ours: &LabelCatalogue, theirs: &LabelCatalogue) -> St
 }
 
 fn list(cluster: &Cluster) -> Result<()> {
-    let (report, buckets, names) = cluster.ask(async |servers: &RemoteMetadata| {
-        Ok((
-            servers.sites().await.context("asking for the sites")?,
-            all_buckets(servers).await?,
-            names_at(servers).await?,
-        ))
+    let (report, names) = cluster.ask(async |servers: &RemoteMetadata| {
+        let mut report = servers.sites().await.context("asking for the sites")?;
+        if report.buckets.is_empty() && !report.approvals.is_empty() {
+            report.buckets = all_buckets(servers).await?;
+        }
+        Ok((report, names_at(servers).await?))
     })?;
     let sites: Vec<_> = report
         .sites
@@ -345,7 +345,7 @@ fn list(cluster: &Cluster) -> Result<()> {
                         operators: [first, second],
                         ..
                     }: &ExportApproval| {
-        let bucket = buckets.iter().find(|it| it.id == scope.bucket)?;
+        let bucket = report.buckets.iter().find(|it| it.id == scope.bucket)?;
         let lag = report
             .lags
             .iter()

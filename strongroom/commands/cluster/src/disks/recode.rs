@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use cli::arguments::names::bucket_name;
-use cli::client::buckets::{all_buckets, find_bucket};
+use cli::client::buckets::{all_buckets, buckets_among, find_bucket};
 use cli::client::cluster::Cluster;
 use cli::output::display::{date, size, table};
 use cli::output::json_text::write_json;
@@ -120,13 +120,17 @@ async fn start(
         Cut::FEATURE_LEVEL
     );
     let only = buckets.one(servers).await?;
-    let before = all_buckets(servers).await?;
+    let present = async || match &buckets.name {
+        Some(name) => buckets_among(servers, &[name.as_str()].into()).await,
+        None => all_buckets(servers).await,
+    };
+    let before = present().await?;
     let begun = match only {
         Some(bucket) => servers.recode_bucket(bucket, goal).await.map(|()| 1),
         None => servers.recode_all(goal).await,
     };
     let count = begun.context("starting to recode")?;
-    let after = all_buckets(servers).await?;
+    let after = present().await?;
     let after: BTreeMap<BucketId, Profile> = after.iter().map(|it| (it.id, it.profile)).collect();
     let meant = before
         .iter()
