@@ -4,13 +4,21 @@
 //! blocks from here while it runs, and from the read cache afterwards. If the first one fails or is dropped, one of the
 //! others claims the read. Blocks are shared still encrypted: each download has its own lookup and its own key.
 
-use crate::cache::read_cache::CachedRead;
 use bytes::Bytes;
 use machine::{Machine, Striped};
 use parking_lot::Mutex;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use tokio::sync::oneshot;
+use types::shard::ShardKey;
+
+/// Consecutive blocks of one shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct CachedRead {
+    pub(crate) shard: ShardKey,
+    pub(crate) first_block: usize,
+    pub(crate) blocks: usize,
+}
 
 type Follower = oneshot::Sender<VecDeque<Bytes>>;
 
@@ -54,7 +62,14 @@ impl ReadsInFlight {
 }
 
 impl Claim<'_> {
-    pub(crate) fn deliver(mut self, blocks: &VecDeque<Bytes>) {
+    /// Whether another download waits for its blocks.
+    pub(super) fn is_awaited(&self) -> bool {
+        let reads = self.reads.lock();
+        let followers = self.read.and_then(|read| reads.get(&read));
+        followers.is_some_and(|followers| !followers.is_empty())
+    }
+
+    pub(super) fn deliver(mut self, blocks: &VecDeque<Bytes>) {
         for follower in self.end() {
             drop(follower.send(blocks.clone()));
         }

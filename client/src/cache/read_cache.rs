@@ -2,14 +2,17 @@
 //!
 //! ```text
 //! read -> cached? -> blocks, still encrypted
-//!             `----> disks -> blocks -> cached
+//!             `----> disks -> blocks -> asked for before? -> cached
+//!                                              `----------> only its key is noted
 //! ```
+//!
+//! Training reads most bytes once. Blocks that the cache has cannot be decrypted in place, and each takes memory that
+//! the processor has not seen for long, or never. So blocks are kept only when they are asked for the second time.
 //!
 //! A shard never changes, and its id is never used again. So nothing here gets stale, also when the object is gone: who
 //! may read it, the metadata service decides before. A read that was rebuilt from other shards is kept like any other.
-//!
-//! `quick_cache` keeps what is used again, however much is read once meanwhile.
 
+use crate::cache::in_flight::{CachedRead, Claim};
 use bytes::Bytes;
 use metrics::{Counter, counter, gauge};
 use quick_cache::sync::Cache;
@@ -17,21 +20,15 @@ use quick_cache::{OptionsBuilder, Weighter};
 use std::collections::VecDeque;
 use std::hash::RandomState;
 use std::sync::Arc;
-use types::shard::ShardKey;
 use types::size::{ByteCount, KIB};
 
 /// Counted for each read beside its blocks: they lie in whole pages of memory, and have an entry.
 const ENTRY_BYTES: u64 = 8 * KIB;
 /// The usual length of a read, from which the number of entries is estimated.
 const USUAL_BYTES: u64 = 256 * KIB;
-
-/// Consecutive blocks of one shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct CachedRead {
-    pub(crate) shard: ShardKey,
-    pub(crate) first_block: usize,
-    pub(crate) blocks: usize,
-}
+/// A first read is remembered until this many times the size of the cache were read. Of a larger data set, the cache
+/// could serve too little to be worth its copies.
+const REMEMBERED_SIZES: u64 = 4;
 
 type Blocks = Arc<[Bytes]>;
 
@@ -40,13 +37,21 @@ struct BlockWeighter;
 
 impl Weighter<CachedRead, Blocks> for BlockWeighter {
     fn weight(&self, _: &CachedRead, blocks: &Blocks) -> u64 {
-        blocks.iter().map(|block| block.len() as u64).sum::<u64>() + ENTRY_BYTES
+        weight(blocks.iter())
+    }
+}
+
+impl Weighter<CachedRead, u64> for BlockWeighter {
+    fn weight(&self, _: &CachedRead, weight: &u64) -> u64 {
+        *weight
     }
 }
 
 /// The cache of one gateway.
 pub(crate) struct ReadCache {
     cache: Option<Cache<CachedRead, Blocks, BlockWeighter, RandomState>>,
+    /// Reads that were made once, with the weight that they would have. Most are forgotten in their order.
+    read_once: Cache<CachedRead, u64, BlockWeighter, RandomState>,
     hits: Counter,
     misses: Counter,
 }
@@ -55,24 +60,16 @@ impl ReadCache {
     /// A cache that takes at most this much memory. With 0, it keeps nothing.
     pub(crate) fn new(size: ByteCount) -> Self {
         let size = size.get();
-        if size == 0 {
-            return Self {
-                cache: None,
-                hits: Counter::noop(),
-                misses: Counter::noop(),
-            };
-        }
-        let items = usize::try_from(size / USUAL_BYTES).unwrap_or(usize::MAX);
-        let options = OptionsBuilder::new()
-            .estimated_items_capacity(items.max(1))
-            .weight_capacity(size)
-            .build()
-            .expect("both capacities are set");
-        let (weighter, hasher) = (BlockWeighter, RandomState::new());
-        let lifecycle = quick_cache::sync::DefaultLifecycle::default();
-        let reads = |outcome| counter!("strongroom_gateway_read_cache_total", "outcome" => outcome);
+        let reads = |outcome| match size {
+            0 => Counter::noop(),
+            _ => counter!("strongroom_gateway_read_cache_total", "outcome" => outcome),
+        };
+        let mut oldest_first = options(size.saturating_mul(REMEMBERED_SIZES));
+        // The hot part keeps its entries for good. It cannot be empty: no entry may be heavier than it.
+        oldest_first.hot_allocation(0.2).ghost_allocation(0.0);
         Self {
-            cache: Some(Cache::with_options(options, weighter, hasher, lifecycle)),
+            cache: (size > 0).then(|| cache_with(&options(size))),
+            read_once: cache_with(&oldest_first),
             hits: reads("hit"),
             misses: reads("miss"),
         }
@@ -111,9 +108,20 @@ impl ReadCache {
         Some(blocks)
     }
 
-    pub(crate) fn insert(&self, read: CachedRead, blocks: &VecDeque<Bytes>) {
+    /// Takes the blocks of a read from disks. Keeps them if they were read before, or if other downloads wait for
+    /// them. Then passes them on to those downloads.
+    pub(crate) fn offer(&self, read: CachedRead, blocks: &VecDeque<Bytes>, claim: Option<Claim>) {
         if let Some(cache) = &self.cache {
-            cache.insert(read, blocks.iter().cloned().collect());
+            if claim.as_ref().is_some_and(Claim::is_awaited)
+                || self.read_once.remove(&read).is_some()
+            {
+                cache.insert(read, blocks.iter().cloned().collect());
+            } else {
+                self.read_once.insert(read, weight(blocks.iter()));
+            }
+        }
+        if let Some(claim) = claim {
+            claim.deliver(blocks);
         }
     }
 
@@ -132,10 +140,35 @@ impl ReadCache {
     }
 }
 
+fn weight<'a>(blocks: impl Iterator<Item = &'a Bytes>) -> u64 {
+    blocks.map(|block| block.len() as u64).sum::<u64>() + ENTRY_BYTES
+}
+
+fn options(size: u64) -> OptionsBuilder {
+    let items = usize::try_from(size / USUAL_BYTES).unwrap_or(usize::MAX);
+    let mut options = OptionsBuilder::new();
+    options
+        .estimated_items_capacity(items.max(1))
+        .weight_capacity(size);
+    options
+}
+
+fn cache_with<V: Clone>(
+    options: &OptionsBuilder,
+) -> Cache<CachedRead, V, BlockWeighter, RandomState>
+where
+    BlockWeighter: Weighter<CachedRead, V>,
+{
+    let options = options.build().expect("both capacities are set");
+    let lifecycle = quick_cache::sync::DefaultLifecycle::default();
+    Cache::with_options(options, BlockWeighter, RandomState::new(), lifecycle)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use types::id::{ChunkId, GroupId};
+    use types::shard::ShardKey;
 
     const READ_BYTES: u64 = 64 * KIB;
 
@@ -152,7 +185,30 @@ mod tests {
         VecDeque::from([Bytes::from(vec![7; length])])
     }
 
-    /// What is read again and again stays while other data is read once, and the cache keeps to its size.
+    impl ReadCache {
+        fn insert(&self, read: CachedRead, blocks: &VecDeque<Bytes>) {
+            for _ in 0..2 {
+                self.offer(read, blocks, None);
+            }
+        }
+    }
+
+    /// A read is kept the second time, however much was read once before it.
+    /// Method: a cache of 1000 reads, a scan of twenty times as many, and then two epochs of half as many.
+    #[test]
+    fn only_a_second_read_is_kept() {
+        let cache = ReadCache::new(ByteCount::new(1000 * (READ_BYTES + ENTRY_BYTES)));
+        let blocks = blocks();
+        let epoch = |set: std::ops::Range<u64>| {
+            set.clone()
+                .for_each(|n| cache.offer(read(n), &blocks, None));
+            set.filter(|n| cache.contains(&read(*n))).count()
+        };
+        let kept = [0..20_000, 20_000..20_500, 20_000..20_500].map(epoch);
+        assert_eq!(kept, [0, 0, 500]);
+    }
+
+    /// What is read again and again stays while other data is read twice, and the cache keeps to its size.
     /// Method: a working set of half the cache, read between parts of a scan of ten times the cache.
     #[test]
     fn a_scan_does_not_replace_what_is_used() {

@@ -79,7 +79,7 @@ pub(crate) async fn fetch_blocks(
             context.read_cache.forget(&key);
             break None;
         }
-        // The claim comes first: a read is in the cache before its claim ends.
+        // The claim comes first: a read that is kept is in the cache before its claim ends.
         let running = match context.reads_in_flight.claim(key) {
             Ok(claim) => match context.read_cache.get(&key) {
                 Some(blocks) => return Ok(blocks.into()),
@@ -106,11 +106,7 @@ pub(crate) async fn fetch_blocks(
             Blocks::Framed(read.join(&chunk.layout, &fetched))
         }
     };
-    let shared = blocks.separate();
-    context.read_cache.insert(key, &shared);
-    if let Some(claim) = claim {
-        claim.deliver(&shared);
-    }
+    context.read_cache.offer(key, &blocks.separate(), claim);
     Ok(blocks)
 }
 

@@ -7,7 +7,7 @@
 //!   exception: it is planned and cached as if shard 0 had all its segments, and read in [pieces](ShardRead::pieces);
 //! - a plan holds two positions only, so that one for terabytes is as small as one for bytes.
 
-use crate::cache::read_cache::CachedRead;
+use crate::cache::in_flight::CachedRead;
 use bytes::Bytes;
 use erasure::layout::ShardPiece;
 use erasure::{BlobLayout, ChunkLayout, ErasureCoder};

@@ -111,8 +111,7 @@ impl Stripe {
         let deliver = |(read, (key, claim)): (&ShardRead, (_, Claim<'_>))| {
             let blocks = reader.blocks_of(&gathered, read.shard, read.rows()).into();
             context.read_cache.record_miss();
-            context.read_cache.insert(key, &blocks);
-            claim.deliver(&blocks);
+            context.read_cache.offer(key, &blocks, Some(claim));
             blocks
         };
         Some(self.0.iter().zip(claims).map(deliver).collect())

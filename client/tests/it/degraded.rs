@@ -50,7 +50,7 @@ fn pairs(disks: u64) -> Vec<Vec<u64>> {
     ones.chain(twos).collect()
 }
 
-/// What was read once is read again without any disk, also if it had to be rebuilt. Wrong bytes from a disk are not kept.
+/// What was read twice is read again without any disk, also if it had to be rebuilt. Wrong bytes from a disk are not kept.
 /// Method: read everything twice from two bad disks and four good ones; where nothing was wrong, then without any.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_is_read_again_without_disks() {
@@ -82,7 +82,7 @@ async fn data_is_read_again_without_disks() {
     }
 }
 
-/// Without a read cache, blocks are decrypted where they arrived. A damaged one between them is rebuilt.
+/// Blocks that are read once are decrypted where they arrived. A damaged one between them is rebuilt.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_block_within_a_read_is_rebuilt() {
     let (world, objects) = filled("4+2", config()).await;

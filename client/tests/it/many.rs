@@ -147,7 +147,7 @@ async fn neighbours_are_read_at_once() {
 }
 
 /// Ranges from the read cache and ranges from disks keep their places, and a cached segment is not read again.
-/// Method: a short range in every fourth segment; then in every second, so that half of them are cached.
+/// Method: a short range in every fourth segment; then in every second, so that half of them are read for the second time.
 #[tokio::test]
 async fn cached_and_other_ranges_are_read_together() {
     let config = ClientConfig {
@@ -158,7 +158,12 @@ async fn cached_and_other_ranges_are_read_together() {
     let bytes = noise(4 << 20, 1);
     world.put("tokens", &bytes, 1 << 20).await.unwrap();
     // distance in segments, offset in the segment, whether disks are read
-    for (step, offset, reads_disks) in [(4, 0, true), (2, 8192, true), (2, 30_000, false)] {
+    for (step, offset, reads_disks) in [
+        (4, 0, true),
+        (2, 8192, true),
+        (2, 20_000, true),
+        (2, 30_000, false),
+    ] {
         let segments = (0..64_u64).step_by(step);
         let starts: Vec<u64> = segments.map(|at| at * SEGMENT + offset).collect();
         let wanted: Vec<_> = starts
