@@ -30,6 +30,8 @@ use types::placement::Epoch;
 use types::profile::MAX_SEGMENTS_PER_SHARD;
 use types::shard::{ChunkDescription, ShardKey};
 
+/// A read with this header has [`DiskCheck::Skipped`](super::shard_store::DiskCheck::Skipped).
+pub const UNCHECKED_HEADER: &str = "strongroom-unchecked";
 /// The most blocks of a shard: the segments per shard of the longest fallback profile.
 pub const MAX_BLOCKS_PER_SHARD: u32 = 64;
 const _: () = assert!(MAX_BLOCKS_PER_SHARD as usize == MAX_SEGMENTS_PER_SHARD);
@@ -240,6 +242,7 @@ pub fn read_status(error: &ReadError) -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard_store::DiskCheck;
 
     fn key() -> ShardKey {
         ShardKey {
@@ -304,6 +307,7 @@ mod tests {
             key: key(),
             first_block: 2,
             blocks: u32::MAX,
+            check: DiskCheck::Checksums,
         };
         let target = format_read_target(&read);
         let (_, query) = target.split_once('?').unwrap();

@@ -33,6 +33,18 @@ pub struct ReadShard {
     pub first_block: u32,
     /// How many blocks. At least 1. A range that exceeds the shard is an error, not a short answer.
     pub blocks: u32,
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub check: DiskCheck,
+}
+
+/// What a storage server checks of the blocks that it reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DiskCheck {
+    /// Their checksums. It reports a damaged shard for repair, and restores a shard that is stored inverted.
+    #[default]
+    Checksums,
+    /// Nothing. The reader checks the tags of their segments, and repeats the read with `Checksums` if one fails.
+    Skipped,
 }
 
 /// Why a shard was not stored. Only `Ok` means that it is durable.
@@ -252,7 +264,7 @@ pub trait ShardStore: Any + Send + Sync {
     /// Stores a shard, and returns when it is durable. It is safe to repeat this with the same bytes.
     fn put(&self, request: PutShard) -> BoxFuture<'_, Result<(), PutError>>;
 
-    /// Reads blocks with their checksums, which the storage server has verified.
+    /// Reads blocks with their checksums. The storage server verifies them as the request says.
     fn read(&self, request: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>>;
 
     /// Reads the description of the chunk from a shard's record on the disk, and verifies it.

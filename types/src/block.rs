@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The checksum covers the shard's key and the block's number, so that a misdirected write or read is detected. The
-//! gateway computes it. The storage server checks it on each write and read, and the gateway checks it when it rebuilds
-//! a range. Any range of blocks is one read. Only the last block of a shard may be short.
+//! gateway computes it. The storage server checks it on each write, and on each read whose tags nobody checks. The gateway
+//! checks it when it rebuilds a range. Any range of blocks is one read. Only the last block of a shard may be short.
 
 use crate::shard_key::ShardKey;
 use crate::size::ByteCount;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use disk::{DiskIo, EngineChoice};
 use futures::{StreamExt, stream};
 use messages::ShardStore;
-use messages::shard_store::{PutShard, ReadShard};
+use messages::shard_store::{DiskCheck, PutShard, ReadShard};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -180,6 +180,7 @@ pub(crate) async fn read(node: &Node, number: u64, first: u32, blocks: u32) -> R
         key: key(number),
         first_block: first,
         blocks,
+        check: DiskCheck::Checksums,
     };
     Ok(node.read(request).await?.len())
 }

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use bench_report::print;
 use futures::TryFutureExt;
 use messages::ShardStore;
-use messages::shard_store::{PutShard, ReadShard};
+use messages::shard_store::{DiskCheck, PutShard, ReadShard};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_benches::run::closed_loop;
@@ -30,6 +30,7 @@ pub(crate) async fn read(
                 key: key(number.wrapping_mul(STRIDE) % count),
                 first_block: 0,
                 blocks: BLOCKS,
+                check: DiskCheck::Checksums,
             });
             let length = read.await?.len();
             ensure!(

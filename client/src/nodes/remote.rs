@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use messages::ShardStore;
 use messages::scrub::{DiskScrubStatus, ScrubError};
 use messages::shard_http::{self, MAX_RESPONSE_BYTES, MAX_SHARD_BYTES, Resource};
-use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, DiskReport, PutError, PutShard, ReadError, ReadShard};
 use messages::trouble::Complaint;
 use rpc::bulk::{BulkRequest, ConnectionPool, PoolLimits};
 use rpc::{AddressResolver, CallError, Method, StatusCode};
@@ -54,6 +54,7 @@ impl RemoteStorageNode {
         let request = BulkRequest {
             method: Method::PUT,
             target: Resource::Shard(disk, put.key).path(),
+            flag: None,
             body: vec![shard_http::encode_preamble(&put).into(), put.payload],
         };
         let answered = self.pool.call(&request, MAX_RESPONSE_BYTES).await;
@@ -76,11 +77,11 @@ impl RemoteStorageNode {
     /// Gets a resource. `away` is the error if the server does not answer.
     async fn get(
         &self,
-        target: String,
+        request: BulkRequest,
         longest: usize,
         away: ReadError,
     ) -> Result<Bytes, ReadError> {
-        let answered = self.pool.call(&BulkRequest::get(target), longest).await;
+        let answered = self.pool.call(&request, longest).await;
         let (status, body) = answered.map_err(|error| {
             tracing::debug!(%error, "a storage server did not answer");
             away.clone()
@@ -101,7 +102,11 @@ impl RemoteStorageNode {
         away: ReadError,
     ) -> Result<T, ReadError> {
         let body = self
-            .get(resource.path(), MAX_RESPONSE_BYTES, away.clone())
+            .get(
+                BulkRequest::get(resource.path()),
+                MAX_RESPONSE_BYTES,
+                away.clone(),
+            )
             .await?;
         codec::decode(&body).map_err(|error| {
             tracing::warn!(peer = %self.pool.peer(), %error, "an answer cannot be read");
@@ -137,6 +142,7 @@ impl RemoteStorageNode {
         let request = BulkRequest {
             method: Method::POST,
             target: disk.map_or(Resource::Scrub, Resource::ScrubOf).path(),
+            flag: None,
             body: Vec::new(),
         };
         let (status, body) = match self.pool.call(&request, MAX_RESPONSE_BYTES).await {
@@ -167,6 +173,7 @@ impl RemoteStorageNode {
         let request = BulkRequest {
             method: Method::POST,
             target: Resource::Probe(disk).path(),
+            flag: None,
             body: vec![block],
         };
         match self.pool.call(&request, MAX_RESPONSE_BYTES).await {
@@ -200,8 +207,11 @@ impl ShardStore for RemoteStorageNode {
                 return result;
             }
             let away = ReadError::DiskUnavailable { disk: request.disk };
-            let target = shard_http::format_read_target(&request);
-            self.get(target, MAX_SHARD_BYTES, away).await
+            let get = BulkRequest {
+                flag: (request.check == DiskCheck::Skipped).then_some(shard_http::UNCHECKED_HEADER),
+                ..BulkRequest::get(shard_http::format_read_target(&request))
+            };
+            self.get(get, MAX_SHARD_BYTES, away).await
         }
         .boxed()
     }

@@ -115,6 +115,7 @@ impl Batched for ReadShard {
         BulkRequest {
             method: Method::POST,
             target: Resource::Reads.path(),
+            flag: None,
             body: vec![codec::encode(&reads).into()],
         }
     }
@@ -136,6 +137,7 @@ impl Batched for PutShard {
         BulkRequest {
             method: Method::POST,
             target: Resource::Writes(disk).path(),
+            flag: None,
             body: encode_writes(puts),
         }
     }

@@ -13,7 +13,7 @@ use crate::read::source_choice::{Source, rank};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use messages::shard_store::{ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, ReadError, ReadShard};
 use std::borrow::Borrow;
 use std::ops::Range;
 use std::sync::Arc;
@@ -56,9 +56,11 @@ pub(super) struct NotEnoughShards {
 /// How blocks from a disk are verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BlockCheck {
-    /// By their checksums, here.
+    /// By their checksums, at their disk and here.
     Checksum,
-    /// By the tags of their segments, when these are decrypted.
+    /// By their checksums at their disk, and later by tags or by a digest.
+    AtDisk,
+    /// Only by the tags of their segments, when these are decrypted.
     Tag,
 }
 
@@ -109,6 +111,10 @@ impl<'a> ChunkReader<'a> {
             key,
             first_block: number(rows.start),
             blocks: number(rows.len()),
+            check: match check {
+                BlockCheck::Checksum | BlockCheck::AtDisk => DiskCheck::Checksums,
+                BlockCheck::Tag => DiskCheck::Skipped,
+            },
         };
         let within = self.context.config.shard_timeout;
         let framed = match request

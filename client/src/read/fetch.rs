@@ -1,10 +1,10 @@
 //! Reads encrypted blocks from disks: directly from their own shard, or rebuilt from k others.
 //!
 //! To rebuild a range, only the same block rows of k other shards are read. What always holds: a returned block has the
-//! length that the layout gives it. It was rebuilt from blocks whose checksums matched, or comes from its own disk,
-//! which checked it. In the second case its checksum is not checked again here, because decryption checks its tag,
-//! which proves more. If that fails, the caller gets the block another way ([`ReadPath::Without`]).
-//! The extra check would cost 8 % of a GET's processor time. A rebuild needs it to tell which disk is at fault.
+//! length that the layout gives it. It was rebuilt from blocks whose checksums matched, or comes from its own disk. In the
+//! second case nobody checks its checksum, because decryption checks its tag, which proves more. If that fails, the
+//! caller gets the block other ways: [`ReadPath::Checked`], then [`ReadPath::Without`]. A rebuild needs the checksums to
+//! tell which disk is at fault.
 
 use crate::context::ClientContext;
 use crate::error::GetError;
@@ -58,9 +58,11 @@ async fn race(
 /// Where the blocks of a read may come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadPath {
-    /// From their own shard, or from others if that fails.
+    /// From their own shard, or from others if that fails. Only for a caller that decrypts them.
     DirectOrRebuilt,
-    /// The same without this shard, which may be why the blocks could not be decrypted.
+    /// The same, but their own disk checks them. So it finds a damaged shard, and has it repaired.
+    Checked,
+    /// Without this shard, which may be why the blocks could not be decrypted.
     Without(usize),
 }
 
@@ -126,8 +128,8 @@ pub(super) async fn fetch_from_disks(
         if let Some(reader) = group.and_then(|group| ChunkReader::new(context, chunk, group)) {
             let fetched = match way {
                 ReadPath::Without(suspect) => read_without(&reader, read, suspect).await?,
-                _ if reader.on_unhealthy_disk(read.shard) => rebuild_first(&reader, read).await?,
-                ReadPath::DirectOrRebuilt => direct_first(&reader, read).await?,
+                ReadPath::Checked => read_own(&reader, read, BlockCheck::AtDisk).await?,
+                ReadPath::DirectOrRebuilt => read_own(&reader, read, BlockCheck::Tag).await?,
             };
             match fetched {
                 Ok(blocks) => return Ok(blocks),
@@ -138,6 +140,13 @@ pub(super) async fn fetch_from_disks(
         if table.version == seen {
             return Err(GetError::Unavailable { available, needed });
         }
+    }
+}
+
+async fn read_own(reader: &ChunkReader<'_>, read: &ShardRead, check: BlockCheck) -> FetchResult {
+    match reader.on_unhealthy_disk(read.shard) {
+        true => rebuild_first(reader, read, check).await,
+        false => direct_first(reader, read, check).await,
     }
 }
 
@@ -153,11 +162,15 @@ async fn read_without(reader: &ChunkReader<'_>, read: &ShardRead, suspect: usize
 }
 
 /// Reads the shard itself. If that is hedged, also rebuilds the blocks, and uses the first result.
-async fn direct_first(reader: &ChunkReader<'_>, read: &ShardRead) -> FetchResult {
+async fn direct_first(
+    reader: &ChunkReader<'_>,
+    read: &ShardRead,
+    check: BlockCheck,
+) -> FetchResult {
     let request = reader.request(read.shard, read.rows());
     let others = reader.chunk.layout.profile().data_shards();
     let (fetched, winner) = {
-        let mut direct = pin!(reader.read(&request, BlockCheck::Tag));
+        let mut direct = pin!(reader.read(&request, check));
         tokio::select! {
             biased;
             blocks = &mut direct => return match blocks {
@@ -176,9 +189,13 @@ async fn direct_first(reader: &ChunkReader<'_>, read: &ShardRead) -> FetchResult
 
 /// Rebuilds the blocks, because the shard's own disk did not serve a moment ago. If that fails or takes unusually long,
 /// also reads the shard itself, and uses the first result: another disk may have failed meanwhile.
-async fn rebuild_first(reader: &ChunkReader<'_>, read: &ShardRead) -> FetchResult {
+async fn rebuild_first(
+    reader: &ChunkReader<'_>,
+    read: &ShardRead,
+    check: BlockCheck,
+) -> FetchResult {
     let request = reader.request(read.shard, read.rows());
-    let direct = reader.read(&request, BlockCheck::Tag);
+    let direct = reader.read(&request, check);
     let mut rebuild = pin!(rebuild(reader, read, None));
     let slow_after = reader
         .context

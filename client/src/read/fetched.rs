@@ -11,6 +11,7 @@ use crate::read::stripe::Stripe;
 use crate::task::OwnedTask;
 use bytes::Bytes;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -25,11 +26,17 @@ pub(super) struct FetchedRead {
     pub(super) read: ShardRead,
     /// The next segments, if they were decrypted ahead.
     decrypted: VecDeque<Bytes>,
-    /// The blocks after them, still encrypted.
-    blocks: VecDeque<Bytes>,
+    /// The blocks after them.
+    blocks: SealedSegments,
     pub(super) memory: Reservation,
     /// When the read ended.
     pub(super) since: Instant,
+}
+
+/// Consecutive blocks of a shard that are still encrypted, and that may not have been checked yet.
+pub(super) struct SealedSegments {
+    blocks: VecDeque<Bytes>,
+    was_read_again: bool,
 }
 
 pub(super) async fn execute_read(
@@ -76,13 +83,13 @@ impl FetchedRead {
             extent,
             read,
             decrypted: VecDeque::new(),
-            blocks,
+            blocks: SealedSegments::new(blocks),
             memory,
             since: Instant::now(),
         }
     }
 
-    /// Decrypts the blocks up to one that is damaged. That one is rebuilt when it is needed.
+    /// Decrypts the blocks up to one that is damaged. That one is read again when it is needed.
     fn decrypted_ahead(
         extent: Arc<Extent>,
         read: ShardRead,
@@ -114,38 +121,67 @@ impl FetchedRead {
         if let Some(plain) = self.decrypted.pop_front() {
             return Ok(Some(plain));
         }
-        match self.blocks.pop_front() {
-            Some(sealed) => {
-                let plain = open_segment(context, &self.extent, self.read, &sealed).await?;
-                Ok(Some(plain))
-            }
-            None => Ok(None),
-        }
+        self.blocks
+            .open_next(context, &self.extent, self.read)
+            .await
     }
 }
 
-/// Decrypts the segment in the first block of a read. If that fails, gets it from other shards.
-pub(super) async fn open_segment(
-    context: &Arc<ClientContext>,
-    extent: &Arc<Extent>,
-    read: ShardRead,
-    sealed: &[u8],
-) -> Result<Bytes, GetError> {
-    let segment = read.first_segment;
-    if let Ok(plain) = extent.open(segment, sealed) {
-        return Ok(plain);
+impl SealedSegments {
+    pub(super) fn new(blocks: VecDeque<Bytes>) -> Self {
+        Self {
+            blocks,
+            was_read_again: false,
+        }
     }
-    tracing::warn!(
-        segment,
-        "a stored segment cannot be decrypted; it was damaged or forged"
-    );
-    if let ExtentSource::Inline(_) = extent.source() {
-        return Err(GetError::Damaged { segment });
+
+    /// Decrypts the next segment, with which `read` begins. `None` if none is left. If it does not open, all blocks that are
+    /// left are read again with their checksums. If it still does not open, it is rebuilt from other shards.
+    pub(super) async fn open_next(
+        &mut self,
+        context: &Arc<ClientContext>,
+        extent: &Arc<Extent>,
+        read: ShardRead,
+    ) -> Result<Option<Bytes>, GetError> {
+        let segment = read.first_segment;
+        while let Some(sealed) = self.blocks.pop_front() {
+            if let Ok(plain) = extent.open(segment, &sealed) {
+                return Ok(Some(plain));
+            }
+            drop(sealed);
+            let is_inline = matches!(extent.source(), ExtentSource::Inline(_));
+            let (context, extent) = (Arc::clone(context), Arc::clone(extent));
+            if is_inline || self.was_read_again {
+                tracing::warn!(
+                    segment,
+                    "a stored segment cannot be decrypted; it was damaged or forged"
+                );
+                if is_inline {
+                    return Err(GetError::Damaged { segment });
+                }
+                let read = ShardRead { blocks: 1, ..read };
+                return in_task(recover_segment(context, extent, read).boxed())
+                    .await
+                    .map(Some);
+            }
+            // The new blocks take the memory of the old ones.
+            let blocks = 1 + std::mem::take(&mut self.blocks).len();
+            let read = ShardRead { blocks, ..read };
+            let checked =
+                async move { fetch_blocks(&context, &extent, &read, ReadPath::Checked).await };
+            self.blocks = in_task(checked.boxed()).await?.separate();
+            self.was_read_again = true;
+        }
+        Ok(None)
     }
-    let read = ShardRead { blocks: 1, ..read };
-    let work = recover_segment(Arc::clone(context), Arc::clone(extent), read);
-    let recovered = OwnedTask::spawn(work.boxed()).join().await;
-    recovered.ok_or(SlowDownCause::Stopping)?
+}
+
+/// A read in a task of its own continues while the client takes no bytes.
+async fn in_task<T: Send + 'static>(
+    read: BoxFuture<'static, Result<T, GetError>>,
+) -> Result<T, GetError> {
+    let result = OwnedTask::spawn(read).join().await;
+    result.ok_or(SlowDownCause::Stopping)?
 }
 
 /// Leaves out one shard after the other, its own first, until the segment opens. The block may have been rebuilt, so any

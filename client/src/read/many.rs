@@ -19,7 +19,7 @@ use crate::read::download::{MAX_READ_BLOCKS, ObjectBody, stream_range};
 use crate::read::extent::{Extent, ExtentSource};
 use crate::read::extent_window::{ExtentWindow, record_duration};
 use crate::read::fetch::{ReadPath, fetch_blocks};
-use crate::read::fetched::open_segment;
+use crate::read::fetched::SealedSegments;
 use crate::read::plan::ShardRead;
 use crate::{Client, KnownBucket};
 use bytes::Bytes;
@@ -413,13 +413,15 @@ impl MergedRead {
         pieces: &mut Vec<Piece>,
     ) -> Result<(), GetError> {
         let extent = &self.users[0].extent;
-        for (number, sealed) in blocks.into_iter().enumerate() {
+        let (count, mut sealed) = (blocks.len(), SealedSegments::new(blocks));
+        for number in 0..count {
             let read = ShardRead {
                 first_block: self.read.first_block + number,
                 first_segment: self.read.first_segment + number as u64,
                 ..self.read
             };
-            let plain = open_segment(context, extent, read, &sealed).await?;
+            let plain = sealed.open_next(context, extent, read).await?;
+            let plain = plain.expect("a segment for each block");
             for user in &self.users {
                 let blocks = user.read.rows();
                 if blocks.contains(&read.first_block) {

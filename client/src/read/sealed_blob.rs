@@ -104,9 +104,9 @@ impl<'a> SealedBlobReader<'a> {
             .into_iter()
             .chain(others)
             .map(ReadPath::Without);
-        for way in [ReadPath::DirectOrRebuilt].into_iter().chain(suspects) {
+        for way in [ReadPath::Checked].into_iter().chain(suspects) {
             let blocks = match fetch_from_disks(self.context, chunk, read, way).await {
-                Err(GetError::Unavailable { .. }) if way != ReadPath::DirectOrRebuilt => continue,
+                Err(GetError::Unavailable { .. }) if way != ReadPath::Checked => continue,
                 blocks => blocks?.separate(),
             };
             let mut hasher = blake3::Hasher::new();

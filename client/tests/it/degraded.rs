@@ -92,6 +92,26 @@ async fn a_damaged_block_within_a_read_is_rebuilt() {
     reads_back(&world, &objects, "the second block of each read is damaged").await;
 }
 
+/// Disks check no checksum until a tag fails. Then each read is repeated once with the check, and nothing is rebuilt if
+/// that helps.
+/// Method: all six disks store their shards inverted, so that no rebuild from unchecked blocks could help.
+#[tokio::test(start_paused = true)]
+async fn only_a_failed_tag_makes_a_disk_check() {
+    let world = World::with("4+2", 2, config());
+    let bytes = noise(9 << 20, 1);
+    world.put("object", &bytes, 1 << 20).await.unwrap();
+    let reads = async || {
+        assert!(world.get("object", LookupRange::All).await.unwrap() == bytes);
+        [&world.disks.reads, &world.disks.checked_reads].map(|it| it.swap(0, Ordering::Relaxed))
+    };
+    let [usual, checked] = reads().await;
+    assert_eq!(checked, 0);
+    for disk in 1..=12 {
+        world.disks.fault(disk, Fault::Inverts);
+    }
+    assert_eq!(reads().await, [2 * usual, usual]);
+}
+
 /// With any one or two of six disks lost, in any way, every object and range is returned exactly.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_two_disks_may_be_lost() {
@@ -385,7 +405,8 @@ async fn a_disk_that_is_back_needs_no_memory() {
 }
 
 /// Slots that the commit recorded as missing are read last.
-/// Method: one of five other slots is recorded, and rebuilding needs four reads.
+/// Method: one of five other slots is recorded, and rebuilding needs four reads. The damaged shard is read
+/// twice: without its checksums, and with them.
 #[tokio::test]
 async fn slots_recorded_as_missing_are_read_last() {
     let world = World::new("4+2");
@@ -397,7 +418,7 @@ async fn slots_recorded_as_missing_are_read_last() {
     world.disks.fault(1, Fault::Corrupt);
     let before = world.disks.reads.load(Ordering::Relaxed);
     assert!(world.get("object", range(0, 1000)).await.unwrap() == bytes[..1000]);
-    assert_eq!(world.disks.reads.load(Ordering::Relaxed), before + 1 + 4);
+    assert_eq!(world.disks.reads.load(Ordering::Relaxed), before + 2 + 4);
 }
 
 /// A GET with an old group table fetches the new one, and succeeds.

@@ -27,7 +27,7 @@ mod versions;
 use bytes::Bytes;
 use golden::{check, written_once};
 use messages::metadata::*;
-use messages::shard_store::{self, DiskReport, DiskState, PutShard, ReadShard};
+use messages::shard_store::{self, DiskCheck, DiskReport, DiskState, PutShard, ReadShard};
 use messages::upkeep_news::{UpkeepNews, WaitingTasks};
 use messages::{shard_batches, shard_http};
 use serde::{Serialize, de::DeserializeOwned};
@@ -409,6 +409,7 @@ fn messages_of_the_shard_service() {
             key: shard(),
             first_block: 1,
             blocks: 2,
+            check: DiskCheck::Checksums,
         },
     );
     let key = shard();

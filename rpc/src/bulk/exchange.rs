@@ -28,6 +28,8 @@ pub struct BulkRequest {
     pub method: Method,
     /// Path and query.
     pub target: String,
+    /// The name of a header that only has to be there. A server that does not know it ignores it.
+    pub flag: Option<&'static str>,
     /// The body, in pieces that are sent without being joined.
     pub body: Vec<Bytes>,
 }
@@ -38,6 +40,7 @@ impl BulkRequest {
         Self {
             method: Method::GET,
             target,
+            flag: None,
             body: Vec::new(),
         }
     }
@@ -48,8 +51,11 @@ impl BulkRequest {
         let length: usize = self.body.iter().map(Bytes::len).sum();
         let trace = trace::header(&Span::current());
         let trace = trace.map_or_else(String::new, |(name, value)| format!("{name}: {value}\r\n"));
+        let flag = self
+            .flag
+            .map_or_else(String::new, |name| format!("{name}: 1\r\n"));
         target.bytes().all(|it| it.is_ascii_graphic()).then(|| {
-            format!("{method} {target} HTTP/1.1\r\nhost: {host}\r\ncontent-length: {length}\r\n{trace}\r\n")
+            format!("{method} {target} HTTP/1.1\r\nhost: {host}\r\ncontent-length: {length}\r\n{trace}{flag}\r\n")
         })
     }
 }

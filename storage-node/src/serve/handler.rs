@@ -17,7 +17,7 @@ use messages::ShardStore;
 use messages::checkup::{DiskProbes, PROBE_BYTES};
 use messages::disk_copy;
 use messages::shard_http::{self, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
-use messages::shard_store::{PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, PutError, PutShard, ReadError, ReadShard};
 use rpc::bulk::{BulkLimits, ReadBodyError, declared_length, next_piece, read_body};
 use rpc::{CallResponse, Method, MinThroughput, Request, Service, StatusCode, make_response};
 use serde::Serialize;
@@ -126,28 +126,25 @@ impl RequestHandler {
         match (head.method, resource) {
             (Method::PUT, Resource::Shard(disk, key)) => self.put(disk, key, body, meter).await,
             (Method::GET, Resource::Shard(disk, key)) => {
-                match head.uri.query().and_then(shard_http::parse_read_query) {
-                    Some((first_block, blocks)) => {
-                        match self
-                            .read(
-                                caller.role,
-                                ReadShard {
-                                    disk,
-                                    key,
-                                    first_block,
-                                    blocks,
-                                },
-                            )
-                            .await
-                        {
-                            Ok(framed) => make_response(StatusCode::OK, framed),
-                            Err(error) => read_error(&error),
-                        }
-                    }
-                    None => make_response(
-                        StatusCode::BAD_REQUEST,
-                        "the query does not name the blocks to read",
-                    ),
+                let Some((first_block, blocks)) =
+                    head.uri.query().and_then(shard_http::parse_read_query)
+                else {
+                    let why = "the query does not name the blocks to read";
+                    return make_response(StatusCode::BAD_REQUEST, why);
+                };
+                let read = ReadShard {
+                    disk,
+                    key,
+                    first_block,
+                    blocks,
+                    check: match head.headers.contains_key(shard_http::UNCHECKED_HEADER) {
+                        true => DiskCheck::Skipped,
+                        false => DiskCheck::Checksums,
+                    },
+                };
+                match self.read(caller.role, read).await {
+                    Ok(framed) => make_response(StatusCode::OK, framed),
+                    Err(error) => read_error(&error),
                 }
             }
             (Method::GET, Resource::Description(disk, key)) => {

@@ -7,7 +7,7 @@ use crate::world::{
 use disk::BLOCK;
 use futures::future::join_all;
 use messages::ShardStore;
-use messages::shard_store::{PutError, PutShard, ReadShard};
+use messages::shard_store::{DiskCheck, PutError, PutShard, ReadShard};
 use strongroom_storage_node::tombstone::{Tombstone, TombstoneRecord};
 use strongroom_storage_node::volume::VolumeId;
 use types::shard::ShardDigest;
@@ -112,8 +112,12 @@ fn a_shard_that_looks_like_records_is_stored_like_any_other() {
                         key: put.key,
                         first_block: 1,
                         blocks: 1,
+                        check: DiskCheck::Checksums,
                     };
                     assert_eq!(serving.read(request).await.unwrap(), last);
+                    let check = DiskCheck::Skipped;
+                    let stored = serving.read(ReadShard { check, ..request }).await.unwrap();
+                    assert!(stored.iter().map(|byte| !byte).eq(last.iter().copied()));
                 }
                 drop(serving);
                 disk = disk.crash(round);

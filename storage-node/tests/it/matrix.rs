@@ -21,7 +21,7 @@ use crate::world::{DISK, SMALL, delete, learn, read_all, run, shard, stamped};
 use disk::DiskIo;
 use disk::sim::{Call, CallOutcome, Operation, SimDisk};
 use messages::ShardStore;
-use messages::shard_store::{DiskState, PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, DiskState, PutError, PutShard, ReadError, ReadShard};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -271,6 +271,7 @@ async fn what_cannot_be_read_is_made_again() {
         key: key(1, 2),
         first_block: 0,
         blocks: 16,
+        check: DiskCheck::Checksums,
     };
     let read = world.node.read(request).await;
     assert!(matches!(read, Err(ReadError::Io { .. })), "{read:?}");
@@ -323,6 +324,7 @@ async fn a_slow_disk_is_told() {
                     key: key(1, index),
                     first_block: 0,
                     blocks: 1,
+                    check: DiskCheck::Checksums,
                 })
             });
             let reads = futures::future::join_all(reads).await;

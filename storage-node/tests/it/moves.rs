@@ -3,7 +3,7 @@
 use crate::upkeep::{GROUP, SHARDS, World, disk, key};
 use bytes::Bytes;
 use messages::ShardStore;
-use messages::shard_store::{ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, ReadError, ReadShard};
 use messages::upkeep::{MoveTask, SealedAccess};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -66,6 +66,7 @@ impl World {
             key: key(chunk, SLOT),
             first_block: 0,
             blocks: u32::try_from(blocks).unwrap(),
+            check: DiskCheck::Checksums,
         };
         self.node.read(request).await
     }

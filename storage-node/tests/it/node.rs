@@ -5,7 +5,7 @@ use crate::world::{CLUSTER, NODE, read_all, run, shard};
 use disk::EngineChoice;
 use futures::future::join_all;
 use messages::ShardStore;
-use messages::shard_store::{DiskState, PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, DiskState, PutError, PutShard, ReadError, ReadShard};
 use std::path::Path;
 use strongroom_storage_node::{
     DiskFolder, Node, NodeConfig, Stamp, VolumeLimits, WatchConfig, stamp,
@@ -123,6 +123,7 @@ fn ranges_of_blocks_are_read_by(way: Way) {
                 key,
                 first_block,
                 blocks,
+                check: DiskCheck::Checksums,
             })
         };
         for first in 0..4u32 {

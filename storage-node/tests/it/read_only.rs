@@ -4,7 +4,9 @@ use crate::upkeep::{SHARDS, World, disk, key};
 use crate::world::{CLUSTER, DISK, NODE, SMALL, delete, learn, read_all, run, shard, stamped};
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use messages::ShardStore;
-use messages::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{
+    DiskCheck, DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard,
+};
 use messages::upkeep::MoveTask;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -222,6 +224,7 @@ async fn a_disk_that_takes_no_writes_is_told_and_copied() {
         key: key(1, SLOT),
         first_block: 0,
         blocks: 16,
+        check: DiskCheck::Checksums,
     });
     assert_eq!(copied.await.as_ref(), Ok(&payloads[usize::from(SLOT)]));
     worker.shutdown().await;

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use messages::healing::{DiskProgress, RepairOrders};
 use messages::metadata::{MetadataError, MetadataFuture};
 use messages::scrub::ScrubNews;
-use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, DiskReport, PutError, PutShard, ReadError, ReadShard};
 use messages::trouble::{DiskWriteTime, Vitals};
 use messages::upkeep::*;
 use messages::upkeep_news::{SlotSizes, UpkeepNews};
@@ -430,6 +430,7 @@ impl World {
             key: key(chunk, index),
             first_block: 0,
             blocks: u32::try_from(blocks).unwrap(),
+            check: DiskCheck::Checksums,
         };
         self.node.read(request).await
     }

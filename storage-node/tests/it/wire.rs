@@ -11,7 +11,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use messages::ShardStore;
 use messages::shard_http::{self, MAX_BLOCKS_PER_SHARD, MAX_PUT_BYTES, MAX_SHARD_BYTES, Resource};
-use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, DiskReport, PutError, PutShard, ReadError, ReadShard};
 use rpc::bulk::{BulkLimits, PoolLimits};
 use rpc::{AddressBook, AddressResolver, TransportStream};
 use rustls::ClientConfig;
@@ -107,6 +107,7 @@ pub(crate) fn blocks(first_block: u32, blocks: u32) -> ReadShard {
         key: shard(DISK, 1, 1, 0).key,
         first_block,
         blocks,
+        check: DiskCheck::Checksums,
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use disk::DiskIo;
 use disk::sim::SimDisk;
 use messages::ShardStore;
-use messages::shard_store::{PutShard, ReadShard};
+use messages::shard_store::{DiskCheck, PutShard, ReadShard};
 use std::future::Future;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -159,6 +159,7 @@ pub(crate) async fn read_all(
         key: put.key,
         first_block: 0,
         blocks: u32::try_from(blocks).unwrap(),
+        check: DiskCheck::Checksums,
     })
     .await
 }

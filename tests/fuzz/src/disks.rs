@@ -4,7 +4,7 @@ use bytes::Bytes;
 use disk::sim::SimDisk;
 use disk::{Buffer, DiskIo};
 use messages::ShardStore;
-use messages::shard_store::{PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, PutShard, ReadError, ReadShard};
 use std::sync::Arc;
 use storage_node::record::{self, RecordHeader};
 use storage_node::volume::VolumeId;
@@ -163,6 +163,7 @@ pub(crate) async fn read(node: &Node, key: ShardKey, payload: usize) -> Result<B
         key,
         first_block: 0,
         blocks: u32::try_from(blocks).expect("a few"),
+        check: DiskCheck::Checksums,
     })
     .await
 }

@@ -9,7 +9,7 @@ use erasure::ErasureCoder;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use messages::ShardStore;
-use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, DiskReport, PutError, PutShard, ReadError, ReadShard};
 use std::sync::Arc;
 use storage_node::Node;
 use storage_node::upkeep::BackgroundShardStore;
@@ -42,6 +42,7 @@ impl Forged {
             key,
             first_block: 0,
             blocks: 1,
+            check: DiskCheck::Checksums,
         };
         let framed = self.0.read(read).await?;
         let corrupt = |_| ReadError::Corrupt { key, block: 0 };

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use messages::ShardStore;
-use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, DiskReport, PutError, PutShard, ReadError, ReadShard};
 use std::collections::HashMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,8 +29,10 @@ pub(crate) enum Fault {
     Silent,
     /// It takes about twice as long as the others.
     Slow,
-    /// Its blocks are damaged, and it reports that.
+    /// Its blocks are damaged, and it reports that if it checks them.
     Corrupt,
+    /// It stores its shards inverted, and restores the blocks that it checks.
+    Inverts,
     /// It returns damaged blocks, whose checksums do not match.
     Flips,
     /// The same for the second block of each read alone.
@@ -48,6 +50,8 @@ pub(crate) struct Disks {
     state: Mutex<State>,
     /// The number of reads.
     pub(crate) reads: AtomicU64,
+    /// Those of them whose checksums the disk checks.
+    pub(crate) checked_reads: AtomicU64,
     /// Milliseconds that disk 0 takes to answer. Each further disk takes a hundredth more.
     pub(crate) latency: AtomicU64,
     pub(crate) links: Links,
@@ -180,7 +184,9 @@ impl State {
             Some(Fault::Absent) => return Err(ReadError::DiskUnavailable { disk }),
             Some(Fault::Failing) => return Err(ReadError::Io { disk, key }),
             Some(Fault::Busy) => return Err(ReadError::Busy { disk }),
-            Some(Fault::Corrupt) => return Err(ReadError::Corrupt { key, block }),
+            Some(Fault::Corrupt) if request.check == DiskCheck::Checksums => {
+                return Err(ReadError::Corrupt { key, block });
+            }
             _ => {}
         }
         let shard = self.shards.get(&(disk, key));
@@ -193,7 +199,10 @@ impl State {
         }
         let framed = payload.slice(start..end.min(payload.len()));
         Ok(match fault {
-            Some(Fault::Flips) => flipped(&framed),
+            Some(Fault::Flips | Fault::Corrupt) => flipped(&framed),
+            Some(Fault::Inverts) if request.check == DiskCheck::Skipped => {
+                framed.iter().map(|byte| !byte).collect()
+            }
             Some(Fault::Lies) => {
                 let sealed = block::verify_and_strip(key, block, &framed)
                     .unwrap()
@@ -236,6 +245,9 @@ impl ShardStore for Disks {
 
     fn read(&self, request: ReadShard) -> BoxFuture<'_, Result<Bytes, ReadError>> {
         self.reads.fetch_add(1, Ordering::Relaxed);
+        let is_checked = request.check == DiskCheck::Checksums;
+        self.checked_reads
+            .fetch_add(is_checked.into(), Ordering::Relaxed);
         async move {
             if self.has(request.disk, Fault::Silent) {
                 return std::future::pending().await;

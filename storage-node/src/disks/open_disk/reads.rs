@@ -7,7 +7,7 @@ use crate::format::record::RecordHeader;
 use crate::volumes::index::RecordLocation;
 use bytes::Bytes;
 use disk::{BLOCK, File};
-use messages::shard_store::{PutError, PutShard, ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, PutError, PutShard, ReadError, ReadShard};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::SemaphorePermit;
@@ -100,7 +100,10 @@ impl OpenDisk {
         let framed = read_range(&*found.file, at, length).await;
         self.latencies.reads.record(began.elapsed());
         let framed = framed.map_err(|error| self.count_read_error(key, &error))?;
-        restore_blocks(key, request.first_block, framed)
+        match request.check {
+            DiskCheck::Checksums => restore_blocks(key, request.first_block, framed),
+            DiskCheck::Skipped => Ok(framed),
+        }
     }
 
     async fn describe_located(

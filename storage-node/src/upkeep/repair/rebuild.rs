@@ -15,7 +15,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use messages::ShardStore;
-use messages::shard_store::{ReadError, ReadShard};
+use messages::shard_store::{DiskCheck, ReadError, ReadShard};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -355,6 +355,7 @@ impl ShardRebuilder {
             key,
             first_block: first,
             blocks: count,
+            check: DiskCheck::Checksums,
         };
         let framed = match self.peers.read(request).await {
             Ok(framed) => framed,

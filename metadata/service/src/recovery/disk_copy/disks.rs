@@ -251,6 +251,7 @@ impl CopyDisks {
         let request = BulkRequest {
             method: Method::POST,
             target: disk_copy::path(disk),
+            flag: None,
             body: vec![codec::encode(call).into()],
         };
         let pool = self.pool(node).map_err(|error| error.to_string())?;
