@@ -39,7 +39,7 @@ pub use connection::addresses::{
     AddressBook, AddressResolver, FallbackAddresses, TransportStream, connect_tcp,
 };
 pub use connection::dial::{CallError, error_with_causes};
-pub use connection::large_reads::LargeReads;
+pub use connection::large_io::{LargeReads, allow_large_writes};
 pub use connection::side_protocols::Relay;
 pub use connection::socket::{Segments, SocketOptions};
 pub use connection::throughput::{MinThroughput, StallGuard, WaitingSince};

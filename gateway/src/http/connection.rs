@@ -20,7 +20,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::Watcher;
-use rpc::{MinThroughput, StallGuard, WaitingSince};
+use rpc::{LargeReads, MinThroughput, StallGuard, WaitingSince, allow_large_writes};
 use rustls::ProtocolVersion;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -75,7 +75,8 @@ impl Connection {
             return self.serve_http(stream, client, services(None)).await;
         };
         let tls = TlsAcceptor::from(tls.borrow().clone());
-        let handshake = tokio::time::timeout(self.limits.head_timeout, tls.accept(stream));
+        let handshake = tls.accept_with(LargeReads::new(stream), |it| allow_large_writes(it));
+        let handshake = tokio::time::timeout(self.limits.head_timeout, handshake);
         let accepted = tokio::select! {
             accepted = handshake => accepted,
             // There is no request yet, and a silent client must not delay a shutdown.

@@ -5,9 +5,9 @@
 //!
 //! The unbuffered interface of rustls 0.23 would save the receiver one more copy, but add one for the sender.
 
-use super::WRITE_BYTES;
 use super::answer::{Head, TakePiece};
 use crate::connection::dial::{Stream, error_with_causes};
+use crate::connection::large_io::allow_large_writes;
 use crate::connection::socket::Segments;
 use crate::trace;
 use bytes::Bytes;
@@ -93,7 +93,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn over(mut stream: Stream, segments: Segments) -> Self {
-        stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
+        allow_large_writes(stream.get_mut().1);
         Self {
             stream: Box::new(stream),
             segments,

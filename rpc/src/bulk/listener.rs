@@ -1,11 +1,12 @@
 //! The server's end: limits connections in number and time, and lets running requests finish at the end.
 
 use super::callers::Callers;
-use super::{ALLOWED_CONNECTIONS, ALPN_HTTP_1_1, WRITE_BYTES};
+use super::{ALLOWED_CONNECTIONS, ALPN_HTTP_1_1};
 use crate::connection::accept::{
     ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, listen_tcp,
 };
 use crate::connection::addresses::TransportStream;
+use crate::connection::large_io::allow_large_writes;
 use crate::connection::socket::avoid_bbr;
 use crate::connection::throughput::{MinThroughput, StallGuard};
 use crate::service::Service;
@@ -162,7 +163,7 @@ async fn serve_connection(
     let Some(mut stream) = entrance.unless_side_protocol(stream, &caller).await? else {
         return Ok(());
     };
-    stream.get_mut().1.set_buffer_limit(Some(WRITE_BYTES));
+    allow_large_writes(stream.get_mut().1);
     let seat = Arc::new(callers.seat(caller.identity().clone()));
     let (calling, seated) = (caller.clone(), Arc::clone(&seat));
     let handle = service_fn(move |request| {

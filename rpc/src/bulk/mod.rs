@@ -25,8 +25,5 @@ pub use pool::{ConnectionPool, PoolLimits};
 
 /// The protocol that both ends name in the TLS handshake.
 const ALPN_HTTP_1_1: &[u8] = b"http/1.1";
-/// TLS encrypts this much before it writes to the socket. With its default of 64 KiB, a shard takes 17 system calls, each
-/// of which wakes the other end.
-const WRITE_BYTES: usize = 256 << 10;
 /// In each answer: how many connections its caller may have to this server.
 const ALLOWED_CONNECTIONS: &str = "strongroom-connections";

@@ -5,7 +5,7 @@
 
 use crate::connection::CHANNEL_BINDING_LABEL;
 use crate::connection::addresses::TransportStream;
-use crate::connection::large_reads::LargeReads;
+use crate::connection::large_io::LargeReads;
 use crate::connection::side_protocols::{self, ALPN_ECHO, ALPN_RELAY, Relay};
 use crate::service::{CallResponse, ChannelBinding, Request, Service, make_response};
 use crate::trace;

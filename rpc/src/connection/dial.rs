@@ -1,7 +1,7 @@
 //! The caller's end of a connection, the examination of its link, and why a call brought no answer.
 
 use crate::connection::addresses::{AddressResolver, TransportStream};
-use crate::connection::large_reads::LargeReads;
+use crate::connection::large_io::LargeReads;
 use crate::connection::link::{self, Doubt, Echo, Examination, Link};
 use crate::connection::side_protocols::{self, ALPN_RELAY, MAX_ECHO_ROUNDS};
 use crate::connection::socket::{ResendMeter, Segments, SocketOptions};

@@ -3,7 +3,7 @@
 pub(crate) mod accept;
 pub(crate) mod addresses;
 pub(crate) mod dial;
-pub(crate) mod large_reads;
+pub(crate) mod large_io;
 pub(crate) mod link;
 pub(crate) mod side_protocols;
 pub(crate) mod socket;

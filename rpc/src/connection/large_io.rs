@@ -1,7 +1,7 @@
-//! Reads from a socket in large pieces, beneath TLS.
+//! Few and large system calls beneath TLS, for shards and for S3.
 //!
-//! rustls asks for 4 to 18 KB at a time, which would be a hundred system calls for a shard. The buffer here exists only
-//! while it has bytes, so an idle connection holds none.
+//! rustls asks for 4 to 18 KB at a time and writes 64 KiB, which would be a hundred system calls for a shard. Buffers exist
+//! only while they have bytes, so an idle connection holds none.
 
 use bytes::{Buf, BytesMut};
 use std::io::{self, IoSlice};
@@ -11,12 +11,19 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 /// Small enough to stay in a core's own cache until it is decrypted.
 const READ_BYTES: usize = 128 << 10;
+/// TLS encrypts this much before it writes to the socket. Each write may wake the other end.
+const WRITE_BYTES: usize = 256 << 10;
+
+/// Lets a TLS session make large writes.
+pub fn allow_large_writes<Side>(session: &mut rustls::ConnectionCommon<Side>) {
+    session.set_buffer_limit(Some(WRITE_BYTES));
+}
 
 /// A connection whose small reads are served from a large one.
 pub struct LargeReads<T> {
     inner: T,
     unread: BytesMut,
-    /// The last read got all that it asked for, so more has probably arrived.
+    /// The last read got all that it asked for, so more is probably on its way.
     is_flowing: bool,
 }
 
@@ -38,7 +45,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for LargeReads<T> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.unread.is_empty() {
-            if !std::mem::take(&mut this.is_flowing) {
+            if !this.is_flowing {
                 ready!(Pin::new(&mut this.inner).poll_read(cx, buffer))?;
                 this.is_flowing = buffer.remaining() == 0;
                 return Poll::Ready(Ok(()));
