@@ -40,6 +40,7 @@ pub use connection::addresses::{
 };
 pub use connection::dial::{CallError, error_with_causes};
 pub use connection::large_io::{LargeReads, allow_large_writes};
+pub use connection::self_wakes::AbsorbSelfWakes;
 pub use connection::side_protocols::Relay;
 pub use connection::socket::{Segments, SocketOptions};
 pub use connection::throughput::{MinThroughput, StallGuard, WaitingSince};

@@ -20,8 +20,11 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::Watcher;
-use rpc::{LargeReads, MinThroughput, StallGuard, WaitingSince, allow_large_writes};
+use rpc::{
+    AbsorbSelfWakes, LargeReads, MinThroughput, StallGuard, WaitingSince, allow_large_writes,
+};
 use rustls::ProtocolVersion;
+use std::pin::pin;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -130,7 +133,8 @@ impl Connection {
             answer(&service, request)
         });
         let connection = self.http.serve_connection(io, service);
-        match self.watcher.watch(connection).await {
+        let served = AbsorbSelfWakes::new(pin!(self.watcher.watch(connection))).await;
+        match served {
             Ok(()) => {}
             // No request came, perhaps because the client has not read all of the last response.
             Err(error) if error.is_timeout() => delivery().await,

@@ -7,6 +7,7 @@ use crate::connection::accept::{
 };
 use crate::connection::addresses::TransportStream;
 use crate::connection::large_io::allow_large_writes;
+use crate::connection::self_wakes::AbsorbSelfWakes;
 use crate::connection::socket::avoid_bbr;
 use crate::connection::throughput::{MinThroughput, StallGuard};
 use crate::service::Service;
@@ -187,7 +188,7 @@ async fn serve_connection(
         let mut connection = pin!(connection);
         tokio::select! {
             biased;
-            ended = &mut connection => return ended,
+            ended = AbsorbSelfWakes::new(connection.as_mut()) => return ended,
             () = seat.displaced() => {}
             _ = stopped.wait_for(|stop| *stop) => {}
         }
