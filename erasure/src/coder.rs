@@ -9,10 +9,10 @@
 //!
 //! For so few shards, `reed-solomon-erasure` is faster than `reed-solomon-simd`.
 
-use parking_lot::Mutex;
 use reed_solomon_erasure::galois_8::{self, ReedSolomon};
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::borrow::Cow;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::OnceLock;
 use types::Profile;
 use types::profile::{ErasureCode, MAX_SHARDS};
 
@@ -21,7 +21,9 @@ use types::profile::{ErasureCode, MAX_SHARDS};
 const STRIP_BYTES: usize = 4 << 10;
 
 /// How many losses have cached coefficients. All pairs of lost shards at 10+4 need a few hundred.
-const MAX_CACHED_LOSSES: usize = 1024;
+const MAX_CACHED_LOSSES: u16 = 1024;
+/// If other losses have this many places from that of a loss on, its coefficients are computed for each row.
+const PLACES_PER_LOSS: usize = 8;
 
 /// Encodes and rebuilds the rows of one profile. Threads can share it.
 #[derive(Debug)]
@@ -29,7 +31,8 @@ pub struct ErasureCoder {
     profile: Profile,
     /// m rows of k coefficients: parity block j is the sum over i of `parity[j][i]` × data block i.
     parity: Vec<Vec<u8>>,
-    losses: Mutex<HashMap<LossPattern, Arc<RebuildCoefficients>>>,
+    /// A hash table whose entries never change, so that threads read it without a lock.
+    losses: Box<[OnceLock<(LossPattern, RebuildCoefficients)>]>,
 }
 
 /// Fewer than k blocks of a row are present, so it cannot be rebuilt until there are more.
@@ -68,7 +71,7 @@ impl ErasureCoder {
         Self {
             profile,
             parity,
-            losses: Mutex::default(),
+            losses: (0..MAX_CACHED_LOSSES).map(|_| OnceLock::new()).collect(),
         }
     }
 
@@ -156,17 +159,17 @@ impl ErasureCoder {
         Ok(LossPattern { from, wanted })
     }
 
-    fn cached_coefficients(&self, loss: LossPattern) -> Arc<RebuildCoefficients> {
-        let mut losses = self.losses.lock();
-        if let Some(coefficients) = losses.get(&loss) {
-            return Arc::clone(coefficients);
+    fn cached_coefficients(&self, loss: LossPattern) -> Cow<'_, RebuildCoefficients> {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(loss);
+        let first = usize::try_from(hash % u64::from(MAX_CACHED_LOSSES)).expect("a small number");
+        for place in self.losses[first..].iter().take(PLACES_PER_LOSS) {
+            let (cached, coefficients) =
+                place.get_or_init(|| (loss, self.rebuild_coefficients(loss)));
+            if *cached == loss {
+                return Cow::Borrowed(coefficients);
+            }
         }
-        if losses.len() == MAX_CACHED_LOSSES {
-            losses.clear();
-        }
-        let coefficients = Arc::new(self.rebuild_coefficients(loss));
-        losses.insert(loss, Arc::clone(&coefficients));
-        coefficients
+        Cow::Owned(self.rebuild_coefficients(loss))
     }
 
     /// With one row of M for each present shard, present = M × data. So data = M⁻¹ × present, and the wanted shard is

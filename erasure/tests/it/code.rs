@@ -125,7 +125,7 @@ fn every_pair_lost_from_real_chunks_comes_back() {
     }
 }
 
-/// The cache of coefficients has a limit, and rebuilding still works when it is emptied.
+/// The cache of coefficients has a limit, and rebuilding still works when it is full.
 #[test]
 fn rebuilding_goes_on_when_losses_outnumber_the_cache() {
     let profile: Profile = "12+5".parse().unwrap();
