@@ -3,7 +3,7 @@
 //! Each row has a new cluster, so that its memory and its disks hold nothing of the others.
 
 use crate::programs::{Given, Programs};
-use crate::servers::{Audit, Server, minio};
+use crate::servers::{Server, minio};
 use anyhow::{Context, Result, ensure};
 use bench_report::Table;
 use serde::Deserialize;
@@ -98,7 +98,7 @@ impl Bench<'_> {
             fs::create_dir_all(&folder).context("making target/bench")?;
             minio::start(self.workspace, &folder.join("minio"), None)?
         } else {
-            Server::deployed(&self.programs.strongroom, 0, Audit::Off)?
+            Server::deployed(&self.programs.strongroom)?
         };
         server.prepare(&self.programs.load)?;
         Ok(server)

@@ -4,7 +4,7 @@
 
 use crate::delivery::{Delivery, SMALL_BYTES};
 use crate::programs::Given;
-use crate::servers::{Audit, Server};
+use crate::servers::Server;
 use anyhow::{Result, ensure};
 use bench_report::Report;
 use std::fs;
@@ -51,7 +51,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         .filter(|names| *names > 0)
     {
         let delivery = Delivery::write(&folder, names, 0)?;
-        let server = Server::deployed(&program, 0, Audit::Off)?;
+        let server = Server::deployed(&program)?;
         let (seconds, memory) =
             measure(delivery.import(&program, BUCKET).arg("--dry-run"), &server)?;
         report.value(&format!("a dry run of {names} files"), "s", seconds);
@@ -69,12 +69,12 @@ fn compare(
 ) -> Result<()> {
     let (mut times, mut work, mut repeated, mut peaks) = (vec![], vec![], vec![], vec![]);
     for _ in 0..rounds {
-        let server = Server::deployed(program, 0, Audit::Off)?;
+        let server = Server::deployed(program)?;
         let (own, memory) = measure(&mut delivery.import(program, BUCKET), &server)?;
         let own_work = server.processor_seconds()?;
         let (again, _) = measure(&mut delivery.import(program, BUCKET), &server)?;
         drop(server);
-        let server = Server::deployed(program, 0, Audit::Off)?;
+        let server = Server::deployed(program)?;
         measure(Command::new(s5cmd).args(["mb", BUCKET]), &server)?;
         let mut copy = Command::new(s5cmd);
         let (other, _) = measure(

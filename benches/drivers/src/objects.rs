@@ -44,7 +44,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         let mut server = match name {
             seaweedfs::NAME => seaweedfs::start(workspace, &own, &folder),
             minio::NAME => minio::start(workspace, &own, None),
-            _ => Server::deployed_with(name, &programs.strongroom, 0, &["row_engine = \"lsm\""]),
+            _ => Server::deployed_with(name, &programs.strongroom, &[], &["row_engine = \"lsm\""]),
         }?;
         server.prepare(&programs.load)?;
         measure(&mut server, &programs, options)?;

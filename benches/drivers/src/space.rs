@@ -4,7 +4,7 @@ use crate::delivery::Delivery;
 use crate::mount::clients::copy_to;
 use crate::programs::Given;
 use crate::sample;
-use crate::servers::{Audit, EARLIER, Server, minio};
+use crate::servers::{EARLIER, Server, minio};
 use anyhow::Result;
 use bench_report::{Figure, Table};
 use serde_json::{Value, json};
@@ -46,7 +46,12 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         .into_iter()
         .chain(options.earlier.iter().map(|it| (EARLIER, it)))
     {
-        servers.push(Server::deployed_as(name, program, 0, Audit::Off)?);
+        servers.push(Server::deployed_with(
+            name,
+            program,
+            &[],
+            &["audit = false"],
+        )?);
     }
     servers.push(minio::start(workspace, &folder.join(minio::NAME), None)?);
     for server in &servers {

@@ -5,7 +5,7 @@
 use super::clients::{Client, copy_to};
 use crate::delivery::Delivery;
 use crate::programs::{Given, Programs};
-use crate::servers::{Audit, EARLIER, STRONGROOM, Server, minio, processor_seconds};
+use crate::servers::{EARLIER, STRONGROOM, Server, minio, processor_seconds};
 use anyhow::{Context, Result};
 use bench_report::{Figure, Table};
 use clap::ValueEnum;
@@ -120,7 +120,7 @@ impl Dlio {
             .into_iter()
             .chain(earlier)
         {
-            let server = Server::deployed_as(name, program, 0, Audit::Off)?;
+            let server = Server::deployed_with(name, program, &[], &[])?;
             let mut import = Command::new(&programs.strongroom);
             import
                 .args(["dataset", "import", "--keep-empty-folders", "--tag=v1"])

@@ -9,7 +9,7 @@ mod readers;
 
 use crate::delivery::{Delivery, FOLDER_FILES, SMALL_BYTES};
 use crate::programs::GivenStrongroom;
-use crate::servers::{Audit, Server};
+use crate::servers::Server;
 use anyhow::{Context, Result, ensure};
 use bench_report::Report;
 use clients::{Client, Clients};
@@ -60,7 +60,7 @@ struct Bench<'a> {
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     let strongroom = options.strongroom.build()?;
     debian::program("fusermount3", &["fuse3"])?;
-    let server = Server::deployed(&strongroom, 0, Audit::Off)?;
+    let server = Server::deployed(&strongroom)?;
     let clients = Clients {
         server: &server,
         strongroom,

@@ -1,6 +1,6 @@
 //! The seven rows that stand for a deployed cluster, beside MinIO: as tables, as goals, and as a chart.
 
-use super::rows::{Case, SECURE};
+use super::rows::{CHEAPER, Case, SECURE};
 use super::table::ratio;
 use crate::servers::minio::NAME as MINIO;
 use crate::servers::{EARLIER, FLOOR, ONE_PROCESS, STRONGROOM};
@@ -9,10 +9,7 @@ use bench_report::chart::{self, Group};
 use bench_report::goal::{Bound, Goal};
 use bench_report::{Figure, Run, Sample, Table, cell};
 
-const SCHEMES: [(&str, &str); 2] = [
-    ("http", "http"),
-    (SECURE, "https, audit; MinIO with SSE-S3"),
-];
+const SCHEMES: [(&str, &str); 2] = [("http", "http"), (SECURE, "https; MinIO with SSE-S3")];
 /// Servers, and the names of their columns.
 const COLUMNS: [(&str, &str); 3] = [
     (ONE_PROCESS, "one process"),
@@ -111,7 +108,18 @@ pub(crate) fn goals(run: &Run) -> Vec<Goal> {
         bound: Bound::AtMost(1.4),
         value: above_floor(run, case),
     });
-    speeds.chain(floors).collect()
+    let costs = Case::headlines(SECURE).filter_map(|(case, _)| cost_goal(run, case));
+    costs.chain(speeds).chain(floors).collect()
+}
+
+fn cost_goal(run: &Run, case: Case) -> Option<Goal> {
+    let (_, wanted) = CHEAPER.iter().find(|(name, _)| *name == case.row.name)?;
+    let costs = cpu(run, case, MINIO).zip(cpu(run, case, STRONGROOM));
+    Some(Goal {
+        what: format!("{}, {SECURE}: MinIO's processor time ÷ ours", title(case)),
+        bound: Bound::AtLeast(*wanted),
+        value: costs.map(|(minio, own)| minio / own),
+    })
 }
 
 fn speed_goal(run: &Run, case: Case, wanted: f64) -> Goal {

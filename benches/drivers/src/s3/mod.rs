@@ -22,8 +22,8 @@ use crate::GuidedBuild;
 use crate::disk::{self, DISK};
 use crate::programs::{Given, Programs};
 use crate::servers::{
-    Audit, EARLIER, FLOOR, ONE_PROCESS, REFERENCE, STRONGROOM, Server, default_cache_mib, garage,
-    minio, seaweedfs,
+    EARLIER, FLOOR, ONE_PROCESS, REFERENCE, STRONGROOM, Server, default_cache_mib, garage, minio,
+    seaweedfs,
 };
 use anyhow::{Result, ensure};
 use bench_report::{Run, goal, print};
@@ -36,7 +36,7 @@ use xtask_tools::workspace::Workspace;
 #[derive(clap::Args)]
 pub struct Options {
     /// Only cases whose names begin like this, such as `get-large,put-small.http,disk`. `headlines` stands for
-    /// the seven rows beside MinIO over http, `secure` for the same with https and the audit
+    /// the seven rows beside MinIO over http, `secure` for the same with https
     #[arg(long, value_delimiter = ',', value_name = "CASE")]
     rows: Vec<String>,
     /// Number of repetitions
@@ -187,7 +187,7 @@ impl Options {
 /// The cases that can share their servers. Stores keep deleted data for a while, so each case that uploads gets empty
 /// ones, or they would fill the disk.
 fn groups(cases: &[Case]) -> Vec<Vec<Case>> {
-    let setup = |case: &Case| (case.is_secure(), cache_mib(*case));
+    let setup = |case: &Case| case.is_secure();
     let is_alone = |case: &Case| case.uploads() || case.row.kind == Kind::Streams;
     let (alone, mut reads): (Vec<Case>, Vec<Case>) = cases.iter().partition(|case| is_alone(case));
     reads.sort_by_key(setup);
@@ -198,16 +198,6 @@ fn groups(cases: &[Case]) -> Vec<Vec<Case>> {
         .collect()
 }
 
-/// A cold case has no read cache, because it reads nothing twice. The memory of streams is measured without one, which
-/// would grow by all that they read.
-fn cache_mib(case: Case) -> u64 {
-    if case.cache == "cold" || case.row.kind == Kind::Streams {
-        0
-    } else {
-        default_cache_mib()
-    }
-}
-
 /// Starts the servers for a case. Only Strongroom and MinIO are set up for a secure case.
 fn start(
     workspace: &Workspace,
@@ -216,23 +206,27 @@ fn start(
     folder: &Path,
     case: Case,
 ) -> Result<Vec<Server>> {
-    let (cache_mib, secure) = (cache_mib(case), case.is_secure());
+    let secure = case.is_secure();
+    // A read cache would grow by all that the streams share, and hide their own memory.
+    let (cache_mib, gateway_keys): (_, &[&str]) = match case.row.kind {
+        Kind::Streams => (0, &["read_cache_mib = 0"]),
+        _ => (default_cache_mib(), &[]),
+    };
+    let deployed = |name: &str, program| Server::deployed_with(name, program, gateway_keys, &[]);
     let mut servers = Vec::new();
-    let audit = if secure { Audit::On } else { Audit::Off };
     if options.wants(STRONGROOM) {
-        servers.push(Server::deployed(&programs.strongroom, cache_mib, audit)?);
+        servers.push(deployed(STRONGROOM, &programs.strongroom)?);
     }
     for (number, program) in (1..).zip(&options.earlier) {
         let name = match number {
             1 => EARLIER.to_owned(),
             _ => format!("{EARLIER}-{number}"),
         };
-        servers.push(Server::deployed_as(&name, program, cache_mib, audit)?);
+        servers.push(deployed(&name, program)?);
     }
     if options.wants(ONE_PROCESS) {
         let cache_mib = cache_mib.to_string();
-        let mut further = vec!["--read-cache-mib", &cache_mib];
-        further.extend((!secure).then_some("--audit=false"));
+        let further = ["--read-cache-mib", &cache_mib];
         let mut server = Server::dev(&programs.strongroom, "bench-one-process", &further)?;
         server.name = ONE_PROCESS.into();
         servers.push(server);

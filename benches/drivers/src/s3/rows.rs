@@ -69,7 +69,7 @@ pub(crate) struct Row {
     caches: &'static [&'static str],
 }
 
-/// In place of a scheme: https, with Strongroom's audit and MinIO's encryption on.
+/// In place of a scheme: https, with MinIO's encryption on.
 pub(crate) const SECURE: &str = "secure";
 
 const BOTH: &[&str] = &["http", "https"];
@@ -112,6 +112,14 @@ pub(crate) const HEADLINES: [(&str, [f64; 2]); 7] = [
     ("put-large", [1.0, 1.1]),
     ("put-small", [4.0, 3.5]),
     ("put-tiny", [7.0, 6.0]),
+];
+
+/// How many times less processor time than MinIO's is wanted in the secure case.
+pub(crate) const CHEAPER: [(&str, f64); 4] = [
+    ("get-large", 1.8),
+    ("get-large-ranges", 1.8),
+    ("put-large-boto", 1.5),
+    ("put-large", 1.25),
 ];
 
 /// The cases of a short run: one of each kind that a change is likely to slow down.

@@ -79,7 +79,8 @@ impl Bench {
             .collect();
         eprintln!("\n{}", case.id());
         if case.cache == "warm" && case.row.kind != Kind::Streams {
-            for server in &concerned {
+            // A gateway caches what is read for the second time.
+            for server in concerned.iter().chain(&concerned) {
                 self.take(case, *server, 0)?;
             }
         }

@@ -48,53 +48,34 @@ enum Behind {
     Somebody,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Audit {
-    On,
-    Off,
-}
-
 impl Server {
     /// `strongroom dev` with six disks in one folder, the profile 4+2, and a read cache.
     pub(crate) fn strongroom(program: &Path, cache_mib: u64) -> Result<Self> {
-        let further = ["--read-cache-mib", &cache_mib.to_string(), "--audit=false"];
-        Self::dev(program, "bench", &further)
+        Self::dev(
+            program,
+            "bench",
+            &["--read-cache-mib", &cache_mib.to_string()],
+        )
     }
 
-    /// Three metadata servers, three storage servers with two disks each, and a gateway.
-    pub(crate) fn deployed(program: &Path, cache_mib: u64, audit: Audit) -> Result<Self> {
-        Self::deployed_as(STRONGROOM, program, cache_mib, audit)
+    /// Three metadata servers, three storage servers with two disks each, and a gateway, all with their defaults.
+    pub(crate) fn deployed(program: &Path) -> Result<Self> {
+        Self::deployed_with(STRONGROOM, program, &[], &[])
     }
 
-    /// The same under another name.
-    pub(crate) fn deployed_as(
-        name: &str,
-        program: &Path,
-        cache_mib: u64,
-        audit: Audit,
-    ) -> Result<Self> {
-        let metadata_keys: &[&str] = match audit {
-            Audit::On => &["audit = true"],
-            Audit::Off => &["audit = false"],
-        };
-        Self::deployed_with(name, program, cache_mib, metadata_keys)
-    }
-
-    /// The same, with further lines in the configuration of the metadata servers.
+    /// The same under a name, and with further lines in the configurations of the gateway and the metadata servers.
     pub(crate) fn deployed_with(
         name: &str,
         program: &Path,
-        cache_mib: u64,
+        gateway_keys: &[&str],
         metadata_keys: &'static [&'static str],
     ) -> Result<Self> {
+        let gateway_keys = gateway_keys.iter().chain(&["s3_tls = \"127.0.0.1:0\""]);
         let layout = Layout {
             storage: 3,
             gateways_apart: 0,
             metadata_keys,
-            gateway_keys: vec![
-                format!("read_cache_mib = {cache_mib}"),
-                "s3_tls = \"127.0.0.1:0\"".into(),
-            ],
+            gateway_keys: gateway_keys.map(|&line| line.into()).collect(),
         };
         let folder = format!("bench-processes-{name}");
         let cluster = Joined::start_laid_out(program.to_owned(), &folder, layout)?;

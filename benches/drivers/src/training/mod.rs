@@ -7,7 +7,7 @@ mod rows;
 
 use crate::programs::Given;
 use crate::servers::lost::Lost;
-use crate::servers::{Audit, Server, default_cache_mib, minio, seaweedfs};
+use crate::servers::{Server, default_cache_mib, minio, seaweedfs};
 use anyhow::{Context, Result, ensure};
 use bench_report::{Figure, Table, cell};
 use rows::{ROWS, Row, Script};
@@ -136,7 +136,7 @@ impl Bench {
         let server = if self.options.one_process {
             Server::strongroom(&self.program, default_cache_mib())?
         } else {
-            Server::deployed(&self.program, default_cache_mib(), Audit::Off)?
+            Server::deployed(&self.program)?
         };
         self.fill(&server, &[])?;
         Ok(server)
