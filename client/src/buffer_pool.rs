@@ -10,7 +10,7 @@
 
 use bytes::Bytes;
 use machine::{Machine, Stripe, Striped};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
 use std::sync::LazyLock;
@@ -31,6 +31,8 @@ const MIN_OFFSET_PLAINTEXT_BYTES: usize = 4 * PLAINTEXT_OFFSET;
 const SEGMENT_BUFFER_BYTES: usize = PLAINTEXT_OFFSET + SEGMENT_BYTES;
 /// Smaller buffers are not worth keeping.
 const MIN_POOLED_CHUNK_BYTES: usize = 1 << 20;
+/// So many of the newest buffers are looked at for one that fits, however large the pool is.
+const MAX_SEARCHED: usize = 32;
 
 /// Idle buffers, up to a number of bytes.
 struct BufferPool {
@@ -39,7 +41,7 @@ struct BufferPool {
 }
 
 struct PooledBuffers {
-    /// The newest last.
+    /// The newest first.
     buffers: VecDeque<Vec<u8>>,
     bytes: usize,
 }
@@ -62,11 +64,11 @@ impl BufferPool {
         let mut kept = self.kept.lock();
         let fitting = bytes..=bytes + bytes.min(spare);
         let fits = |buffer: &Vec<u8>| fitting.contains(&buffer.capacity());
-        let at = kept.buffers.iter().rposition(fits);
-        let buffer = at.and_then(|at| kept.buffers.remove(at));
+        let age = kept.buffers.iter().take(MAX_SEARCHED).position(fits);
+        let buffer = age.and_then(|age| kept.buffers.remove(age));
         let capacity = buffer.as_ref().map_or(0, Vec::capacity);
         kept.bytes -= capacity;
-        kept.shrink_to(spare - capacity.saturating_sub(bytes));
+        free_beyond(kept, spare - capacity.saturating_sub(bytes));
         buffer
     }
 
@@ -74,22 +76,24 @@ impl BufferPool {
     fn keep(&self, buffer: Vec<u8>) {
         let mut kept = self.kept.lock();
         kept.bytes += buffer.capacity();
-        kept.buffers.push_back(buffer);
-        kept.shrink_to(self.most);
+        kept.buffers.push_front(buffer);
+        free_beyond(kept, self.most);
     }
 }
 
-impl PooledBuffers {
-    /// Frees the oldest buffers.
-    fn shrink_to(&mut self, bytes: usize) {
-        while self.bytes > bytes {
-            let oldest = self
-                .buffers
-                .pop_front()
-                .expect("the pool has that many bytes");
-            self.bytes -= oldest.capacity();
-        }
+/// Frees the oldest buffers, outside the lock: freeing one may be a system call.
+fn free_beyond(mut kept: MutexGuard<'_, PooledBuffers>, bytes: usize) {
+    let mut surplus = Vec::new();
+    while kept.bytes > bytes {
+        let oldest = kept
+            .buffers
+            .pop_back()
+            .expect("the pool has that many bytes");
+        kept.bytes -= oldest.capacity();
+        surplus.push(oldest);
     }
+    drop(kept);
+    drop(surplus);
 }
 
 /// A buffer for the plaintext of one segment.
