@@ -2,8 +2,8 @@
 //!
 //! The kernel zeroes the pages of a new large buffer and maps them one by one, which takes as long as filling it. A
 //! used buffer costs nothing, and is often still in the processor's cache. What always holds: nobody sees the bytes of
-//! an earlier use. A [`SegmentBuffer`] is handed on only after all of it was overwritten, and a [`ChunkBuffer`] is
-//! empty at first.
+//! an earlier use. A [`SegmentBuffer`] is handed on only after all of it was overwritten, and so is the part of a
+//! [`ChunkBuffer`] that was not appended.
 //!
 //! Idle buffers for chunks live on memory that nobody has reserved. An upload that takes memory from the budget frees
 //! those for which no room is left.
@@ -147,60 +147,95 @@ impl Drop for SegmentBuffer {
 }
 
 /// A growing buffer for one chunk.
-pub(crate) struct ChunkBuffer(Vec<u8>);
+pub(crate) struct ChunkBuffer {
+    /// Beyond `length` it may have bytes of an earlier chunk, so that growing needs no zeros.
+    bytes: Vec<u8>,
+    length: usize,
+}
 
 impl ChunkBuffer {
-    /// An empty buffer with room for `bytes`, which are reserved in the rescue lane.
-    pub(crate) fn with_capacity(bytes: usize) -> Self {
-        Self::within(bytes, usize::MAX)
-    }
-
     /// An empty buffer with room for `bytes`. They are reserved, and `spare` more bytes are free in their lane.
     pub(crate) fn within(bytes: usize, spare: usize) -> Self {
-        let recycled = CHUNK_POOL.take(bytes, spare).map(|mut buffer| {
-            buffer.clear();
-            buffer
-        });
-        Self(recycled.unwrap_or_else(|| Vec::with_capacity(bytes)))
+        let recycled = CHUNK_POOL.take(bytes, spare);
+        Self {
+            bytes: recycled.unwrap_or_else(|| Vec::with_capacity(bytes)),
+            length: 0,
+        }
+    }
+
+    /// What `fill` appends to an empty buffer with room for `bytes`, which are reserved in the rescue lane.
+    pub(crate) fn filled_by(bytes: usize, fill: impl FnOnce(&mut Vec<u8>)) -> Self {
+        let mut buffer = Self::within(bytes, usize::MAX);
+        buffer.bytes.clear();
+        fill(&mut buffer.bytes);
+        buffer.length = buffer.bytes.len();
+        buffer
+    }
+
+    pub(crate) fn extend_from_slice(&mut self, piece: &[u8]) {
+        let used_before = &mut self.bytes[self.length..];
+        let (overwriting, rest) = piece.split_at(piece.len().min(used_before.len()));
+        used_before[..overwriting.len()].copy_from_slice(overwriting);
+        self.bytes.extend_from_slice(rest);
+        self.length += piece.len();
+    }
+
+    /// Grows to `length`. The caller overwrites all new bytes.
+    pub(crate) fn grow_uncleared(&mut self, length: usize) {
+        // `resize` would write byte by byte in the dev profile.
+        static ZEROS: [u8; 4096] = [0; 4096];
+        self.make_room(length);
+        while let missing @ 1.. = length.saturating_sub(self.bytes.len()) {
+            self.bytes
+                .extend_from_slice(&ZEROS[..ZEROS.len().min(missing)]);
+        }
+        self.length = length;
+    }
+
+    /// Makes room for `bytes` in all.
+    pub(crate) fn make_room(&mut self, bytes: usize) {
+        self.bytes
+            .reserve_exact(bytes.saturating_sub(self.bytes.len()));
     }
 
     /// Moves into a buffer with room for `bytes`, if that frees a quarter of this one or more. `Vec::shrink_to` is not
     /// enough: the allocator keeps a whole block while half of it is in use.
     pub(crate) fn release_beyond(&mut self, bytes: usize) {
-        if bytes <= self.capacity() / 4 * 3 {
+        if bytes <= self.bytes.capacity() / 4 * 3 {
             let mut smaller = Vec::with_capacity(bytes);
             smaller.extend_from_slice(self);
-            *self = Self(smaller);
+            *self = Self {
+                bytes: smaller,
+                length: self.length,
+            };
         }
     }
 }
 
 impl Clone for ChunkBuffer {
     fn clone(&self) -> Self {
-        let mut copy = Self::with_capacity(self.len());
-        copy.extend_from_slice(self);
-        copy
+        Self::filled_by(self.length, |copy| copy.extend_from_slice(self))
     }
 }
 
 impl Deref for ChunkBuffer {
-    type Target = Vec<u8>;
+    type Target = [u8];
 
-    fn deref(&self) -> &Vec<u8> {
-        &self.0
+    fn deref(&self) -> &[u8] {
+        &self.bytes[..self.length]
     }
 }
 
 impl DerefMut for ChunkBuffer {
-    fn deref_mut(&mut self) -> &mut Vec<u8> {
-        &mut self.0
+    fn deref_mut(&mut self) -> &mut [u8] {
+        &mut self.bytes[..self.length]
     }
 }
 
 impl Drop for ChunkBuffer {
     fn drop(&mut self) {
-        if self.0.capacity() >= MIN_POOLED_CHUNK_BYTES {
-            CHUNK_POOL.keep(std::mem::take(&mut self.0));
+        if self.bytes.capacity() >= MIN_POOLED_CHUNK_BYTES {
+            CHUNK_POOL.keep(std::mem::take(&mut self.bytes));
         }
     }
 }
@@ -274,10 +309,17 @@ mod tests {
         );
         assert_eq!(idle.kept.lock().bytes, 0);
 
-        for _ in 0..2 {
-            let mut chunk = ChunkBuffer::with_capacity(MIN_POOLED_CHUNK_BYTES);
-            assert!(chunk.is_empty() && chunk.capacity() >= MIN_POOLED_CHUNK_BYTES);
-            chunk.extend_from_slice(b"earlier");
+        for pieces in [
+            ["an ", "earlier one"],
+            ["a ", "later and longer one"],
+            ["", "last"],
+        ] {
+            let mut chunk = ChunkBuffer::within(MIN_POOLED_CHUNK_BYTES, usize::MAX);
+            assert!(chunk.is_empty() && chunk.bytes.capacity() >= MIN_POOLED_CHUNK_BYTES);
+            for piece in pieces {
+                chunk.extend_from_slice(piece.as_bytes());
+            }
+            assert_eq!(&chunk[..], pieces.concat().as_bytes());
         }
     }
 }

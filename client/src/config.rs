@@ -39,8 +39,6 @@ pub struct ClientConfig {
     pub provider: Arc<dyn Provider>,
     /// When downloads read parity to spread their load.
     pub balancing: Balancing,
-    /// Where chunks are sealed.
-    pub sealing: SealingMode,
     /// For the choice of groups, and for the ids of versions. Keys and nonces have sources of their own.
     pub random: RandomSource,
 }
@@ -52,16 +50,6 @@ pub enum Balancing {
     WhileProcessorsIdle,
     /// Whatever they do. A simulation needs this: its events must not depend on the machine.
     Always,
-}
-
-/// Where chunks are sealed and coded, which takes some milliseconds of one core for each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SealingMode {
-    /// On threads of their own, several at a time.
-    OnThreads,
-    /// In the task that waits for the result. A simulation needs this: with one thread, the order of events is
-    /// repeatable.
-    InTask,
 }
 
 /// Random numbers for decisions. They need not be unpredictable.
@@ -120,7 +108,6 @@ impl ClientConfig {
             issued_keys_last: Duration::from_secs(120),
             provider: seal::provider::default(),
             balancing: Balancing::WhileProcessorsIdle,
-            sealing: SealingMode::OnThreads,
             random: RandomSource::system(),
         }
     }

@@ -65,7 +65,7 @@ mod write;
 
 pub use bucket::NewBucket;
 pub use budget::{BudgetExhausted, BufferBudget};
-pub use config::{Balancing, ClientConfig, RandomSource, SealingMode};
+pub use config::{Balancing, ClientConfig, RandomSource};
 pub use encryption::check_customer_key;
 pub use error::{
     BucketError, DeleteError, GetError, KeyRefusal, ListError, PutError, SlowDownCause,

@@ -3,7 +3,8 @@
 use crate::context::ClientContext;
 use crate::error::{GetError, PutError};
 use crate::read::sealed_blob::SealedBlobReader;
-use crate::write::chunk_builder::{ChunkBuilder, memory_footprint};
+use crate::write::chunk_builder::ChunkBuilder;
+use crate::write::encoded_chunk::memory_footprint;
 use crate::write::pipeline::{ChunkPipeline, MAX_CHUNKS_IN_FLIGHT};
 use crate::write::upload_context::{Redundancy, UploadContext};
 use erasure::BlobLayout;

@@ -15,7 +15,6 @@
 //! wait. A disk that is only busy with other shards is waited for: a shard that is left out has to be repaired, which
 //! costs k reads, and so would add work to a cluster that has too much.
 
-use crate::config::SealingMode;
 use crate::context::ClientContext;
 use crate::error::{PutError, SlowDownCause};
 use crate::nodes::disk_health::DiskUse;
@@ -23,7 +22,8 @@ use crate::nodes::disk_queue::DiskRequest;
 use crate::nodes::latency::SILENT_AFTER;
 use crate::nodes::placement::{FailedPlacements, GroupLoadToken};
 use crate::session::lease::Lease;
-use crate::write::chunk_builder::{ChunkBuilder, EncodedChunk, memory_footprint};
+use crate::write::chunk_builder::ChunkBuilder;
+use crate::write::encoded_chunk::{EncodedChunk, memory_footprint};
 use crate::write::quorum;
 use crate::write::quorum::{ShardState, WriteDecision, decide};
 use crate::write::runs::WrittenChunk;
@@ -42,8 +42,6 @@ use types::shard::ShardKey;
 const MAX_GROUPS_TRIED: usize = 4;
 /// For how many timeouts of a shard a chunk may wait for busy disks.
 const MAX_BUSY_TIMEOUTS: u32 = 5;
-/// So many segments are coded in about the time that it takes to wake a thread for them.
-const IN_TASK_SEGMENTS: usize = 4;
 
 /// Where a chunk is sent to.
 pub(crate) struct ChunkTarget {
@@ -79,13 +77,10 @@ pub(crate) async fn write_chunk(
             .await?;
     }
     let place = (target.group.id, target.chunk);
-    let blob = shared.blob;
-    let mode = match filling.segments() {
-        ..=IN_TASK_SEGMENTS => SealingMode::InTask,
-        _ => context.config.sealing,
-    };
-    let coding = move || filling.encode(&coder, blob, first_segment, place);
-    let mut coded = Arc::new(run_cpu_work(mode, coding).await?);
+    let coding = filling
+        .finish()
+        .encode(&coder, shared.blob, first_segment, place);
+    let mut coded = Arc::new(coding.await);
     let mut tried = FailedPlacements::default();
     let mut best: Option<(usize, WrittenChunk)> = None;
     let mut most = SlowDownCause::Disks {
@@ -211,8 +206,7 @@ async fn choose_next_target(
         let coder = context.coder(group.profile);
         let bytes = memory_footprint(&layout.with_profile(group.profile));
         let memory = context.budget.reserve_for_rescue(bytes).await?;
-        let recode = move || coded.reencode(&coder, memory, place);
-        run_cpu_work(context.config.sealing, recode).await?
+        coded.reencode(&coder, memory, place).await
     };
     let target = ChunkTarget {
         _load: context.groups.track_load(group.id),
@@ -402,20 +396,5 @@ fn mark_late_shards(shards: &mut [ShardState], note: impl Fn(usize)) {
             note(slot);
             *shard = ShardState::Refused;
         }
-    }
-}
-
-/// Runs work that keeps a core busy for some milliseconds.
-async fn run_cpu_work<T: Send + 'static>(
-    place: SealingMode,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, PutError> {
-    if place == SealingMode::InTask {
-        return Ok(work());
-    }
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => Ok(done),
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        Err(_) => Err(SlowDownCause::Stopping.into()),
     }
 }

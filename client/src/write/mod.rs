@@ -1,7 +1,7 @@
 //! Uploads: from the client's bytes to a committed blob.
 //!
 //! ```text
-//! upload -> chunk_builder -> pipeline -> chunk_writer (quorum decides) -> runs -> commit
+//! upload -> chunk_builder -> pipeline -> chunk_writer (encoded_chunk, quorum) -> runs -> commit
 //! ```
 //!
 //! A chunk counts as written only when its write quorum is durable. Nothing is visible before the commit.
@@ -13,6 +13,7 @@ pub(crate) mod chunk_builder;
 mod chunk_writer;
 pub(crate) mod commit;
 mod copy;
+pub(crate) mod encoded_chunk;
 pub(crate) mod multipart;
 mod parked_chunk;
 pub(crate) mod pipeline;

@@ -17,8 +17,9 @@
 use crate::RecalledBuckets;
 use crate::context::ClientContext;
 use crate::error::PutError;
-use crate::write::chunk_builder::{ChunkBuilder, full_chunk_footprint, memory_footprint};
+use crate::write::chunk_builder::ChunkBuilder;
 use crate::write::commit::{StoredObject, UncommittedBlob};
+use crate::write::encoded_chunk::{full_chunk_footprint, memory_footprint};
 use crate::write::parked_chunk::ParkedChunk;
 use crate::write::pipeline::ChunkPipeline;
 use crate::write::upload_context::{Redundancy, UploadContext};

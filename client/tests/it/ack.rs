@@ -2,7 +2,7 @@
 
 use crate::fake::{Fault, World, config, eventually, finish, key, noise, range};
 use bytes::Bytes;
-use client::{ClientConfig, PutError, SealingMode, SlowDownCause};
+use client::{ClientConfig, PutError, SlowDownCause};
 use messages::metadata::{LookupRange, WrittenLocation, WrittenRun};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -149,11 +149,7 @@ async fn a_filling_cluster_acknowledges_only_whole_objects() {
 #[tokio::test(start_paused = true)]
 async fn a_chunk_that_fails_goes_to_another_group() {
     for refused in 0..6 {
-        let config = ClientConfig {
-            sealing: SealingMode::InTask,
-            ..config()
-        };
-        let world = World::with("2+1", 2, config);
+        let world = World::with("2+1", 2, config());
         world.disks.latency.store(10, Ordering::Relaxed);
         world.disks.refuse_chunk(refused);
         let bytes = noise(12 << 20, 1);

@@ -41,7 +41,6 @@ fn production() -> ClientConfig {
     ClientConfig {
         memory_timeout: usual.memory_timeout,
         late_shard_grace: usual.late_shard_grace,
-        sealing: client::SealingMode::InTask,
         ..config()
     }
 }

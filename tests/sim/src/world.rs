@@ -14,7 +14,7 @@ use crate::trace::Trace;
 use crate::watch::{self, DISKS_EVERY, OFTEN};
 use crate::wires::{End, Shards, Wires};
 use ca::Role;
-use client::{Client, ClientConfig, RandomSource, SealingMode};
+use client::{Client, ClientConfig, RandomSource};
 use disk::sim::SimDisk;
 use messages::calls::RemoteServices;
 use messages::metadata::{MetadataFuture, WallTime};
@@ -268,7 +268,6 @@ impl World {
         let config = ClientConfig {
             read_ahead_limit: window,
             balancing: client::Balancing::Always,
-            sealing: SealingMode::InTask,
             random: RandomSource::from(move || chance.lock().next_word()),
             memory: ByteCount::new(128 << 20),
             metadata_timeout: Duration::from_secs(8),

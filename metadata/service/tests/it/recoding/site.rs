@@ -4,7 +4,7 @@ use crate::fixture::{key, profile};
 use crate::idle::storage_server_with_disks;
 use crate::service::Gateway;
 use bytes::Bytes;
-use client::{Client, ClientConfig, GetError, SealingMode};
+use client::{Client, ClientConfig, GetError};
 use disk::sim::SimDisk;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
@@ -70,10 +70,7 @@ impl Site {
         let upkeep = UpkeepWorker::start(Arc::clone(&node), service.clone(), own, config);
         let faults: Mutex<Faults> = Mutex::new(Box::new(|_| None));
         let shards = Arc::new(FaultyShards { node, faults });
-        let config = ClientConfig {
-            sealing: SealingMode::InTask,
-            ..ClientConfig::new(table.disks[0].node)
-        };
+        let config = ClientConfig::new(table.disks[0].node);
         let client = Client::start(config, service.clone(), shards.clone());
         client.start_recoding();
         // Until then a new cluster has the first feature level.
