@@ -9,7 +9,8 @@
 //!         | write 2, if full | write 3, if full | ...
 //! ```
 //!
-//! A small batch is written and synced by one call, which costs less processor time. Nothing is written meanwhile.
+//! A batch that is at most half full is written and synced by one call, which wakes one thread and not three. Nothing is written
+//! meanwhile. If the disk falls behind that way, its next batch is fuller.
 //!
 //! A sync makes durable what was written before it started. So no batch is acknowledged by the sync of another one.
 //! Before an acknowledgement, the volume must still have a name: a deleted file stays writable while it is open,
@@ -38,9 +39,6 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use types::{ByteCount, ByteOffset};
-
-/// Up to this length, the records of a batch are written and synced by one call, unless they fill more than half a batch.
-const SMALL_BATCH: ByteCount = ByteCount::new(512 << 10);
 
 /// Serves requests until all their senders are gone.
 pub(crate) async fn run(
@@ -204,7 +202,7 @@ async fn append(
 ) -> Result<(), DiskError> {
     let lengths = batch.writes.iter().map(|write| write.header.length().get());
     if let Some(volume) = batch.volume
-        && lengths.sum::<u64>() <= SMALL_BATCH.get().min(open_disk.batch_limit.get() / 2)
+        && lengths.sum::<u64>() <= open_disk.batch_limit.get() / 2
     {
         return append_small(open_disk, volume, batch, queue).await;
     }
