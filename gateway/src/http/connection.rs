@@ -20,8 +20,11 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::Watcher;
-use rpc::{MinThroughput, StallGuard, WaitingSince};
+use rpc::{
+    AbsorbSelfWakes, LargeReads, MinThroughput, StallGuard, WaitingSince, allow_large_writes,
+};
 use rustls::ProtocolVersion;
+use std::pin::pin;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -75,7 +78,8 @@ impl Connection {
             return self.serve_http(stream, client, services(None)).await;
         };
         let tls = TlsAcceptor::from(tls.borrow().clone());
-        let handshake = tokio::time::timeout(self.limits.head_timeout, tls.accept(stream));
+        let handshake = tls.accept_with(LargeReads::new(stream), |it| allow_large_writes(it));
+        let handshake = tokio::time::timeout(self.limits.head_timeout, handshake);
         let accepted = tokio::select! {
             accepted = handshake => accepted,
             // There is no request yet, and a silent client must not delay a shutdown.
@@ -129,7 +133,8 @@ impl Connection {
             answer(&service, request)
         });
         let connection = self.http.serve_connection(io, service);
-        match self.watcher.watch(connection).await {
+        let served = AbsorbSelfWakes::new(pin!(self.watcher.watch(connection))).await;
+        match served {
             Ok(()) => {}
             // No request came, perhaps because the client has not read all of the last response.
             Err(error) if error.is_timeout() => delivery().await,

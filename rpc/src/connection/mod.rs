@@ -3,8 +3,9 @@
 pub(crate) mod accept;
 pub(crate) mod addresses;
 pub(crate) mod dial;
-pub(crate) mod large_reads;
+pub(crate) mod large_io;
 pub(crate) mod link;
+pub(crate) mod self_wakes;
 pub(crate) mod side_protocols;
 pub(crate) mod socket;
 pub(crate) mod throughput;
