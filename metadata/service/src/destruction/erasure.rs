@@ -3,15 +3,15 @@
 use super::Destructions;
 use super::copy_keys::CopyKeys;
 use crate::side_by_side::side_by_side;
+use crate::transfers::held_requests::unnoted_record;
 use crate::transfers::outgoing_requests::counterparts;
 use messages::metadata::MetadataError;
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
-use metadata_state::queries::transfers::versions_of_bucket;
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, HashedObject, HeadRow};
+use metadata_state::tables::{BUCKETS, DATASETS, HashedObject, HeadRow, NAMED_REVISIONS, TableKey};
 use tokio::time::Instant;
 use types::id::BucketId;
 use types::name::ObjectKey;
@@ -27,6 +27,8 @@ enum LeaderStep {
         /// It is known to need a note. Otherwise the next step finds out.
         is_kept: bool,
         is_at_sites: bool,
+        /// As [`unnoted_record`] says.
+        unnoted: Option<(BucketId, ObjectKey)>,
     },
     Name(Vec<HashedObject>),
 }
@@ -48,6 +50,7 @@ impl Destructions {
                 is_in_bucket,
                 is_kept,
                 is_at_sites,
+                unnoted,
             } => {
                 // Afterwards nobody may know any more which object it was.
                 if is_at_sites {
@@ -58,9 +61,11 @@ impl Destructions {
                 let mark = self.objects.make_mark(due.at, (bucket, &key), &head, &[]);
                 self.objects.leave_mark(mark.await?).await?;
                 let (object, version) = (HashedObject::new(bucket, &key), head.version);
-                self.transfers
-                    .seek_copy(due.at, (bucket, &key), version)
-                    .await?;
+                if let Some(record) = unnoted {
+                    self.transfers
+                        .seek_copy(due.at, record, (bucket, &key), version)
+                        .await?;
+                }
                 if is_in_bucket {
                     self.propose_erasure(EraseStep::Remove { object, version })
                         .await?;
@@ -111,16 +116,14 @@ fn next_step(store: &Store) -> Result<Option<(DueErasure, LeaderStep)>, StoreErr
     };
     // A gateway erases members.
     if due.member.is_none() {
-        for ((_, object, _), _, key, now) in ready(store, &due, None)? {
+        for found in ready(store, &due, None) {
+            let ((_, object, _), _, key, now) = found?;
             if let Queued::Stored { head, is_in_bucket } = now {
-                let newest = versions_of_bucket(store, object.bucket)?.into_iter().next();
-                let shown = newest
-                    .map(|(_, it)| find_shown(store, &it, &key))
-                    .transpose()?
-                    .flatten();
+                let shown = shown_by_newest(store, object.bucket, &key)?;
                 let step = LeaderStep::Erase {
                     is_kept: !is_in_bucket || shown.is_some_and(|it| it.version == head.version),
                     is_at_sites: !counterparts(store, object.bucket, Some(&key))?.is_empty(),
+                    unnoted: unnoted_record(store, due.at, head.version)?,
                     object: (object.bucket, key),
                     head,
                     is_in_bucket,
@@ -133,4 +136,17 @@ fn next_step(store: &Store) -> Result<Option<(DueErasure, LeaderStep)>, StoreErr
     // One command names all versions of a key. A second one could meet the next record.
     objects.dedup();
     Ok((!objects.is_empty()).then_some((due, LeaderStep::Name(objects))))
+}
+
+/// What a key shows in the newest data set version of its bucket.
+fn shown_by_newest(
+    store: &Store,
+    bucket: BucketId,
+    key: &ObjectKey,
+) -> Result<Option<HeadRow>, StoreError> {
+    let Some(named) = NAMED_REVISIONS.scan(store, &bucket.bytes()).next() else {
+        return Ok(None);
+    };
+    let newest = DATASETS.get(store, &named?.1.dataset)?;
+    find_shown(store, &newest.ok_or(StoreError::Damaged)?, key)
 }

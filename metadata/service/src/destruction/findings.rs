@@ -14,7 +14,7 @@ use metadata_state::feature_level;
 use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::queue::{Queued, due_erasure, ready};
-use metadata_state::queries::erasure::record_versions::record_versions;
+use metadata_state::queries::erasure::record_versions::{add_datasets, record_versions};
 use metadata_state::queries::target_rows::{is_stored, stored_versions};
 use metadata_state::reply::TransferRefusal;
 use metadata_state::store::{Store, StoreError};
@@ -83,17 +83,8 @@ impl Destructions {
         self.core
             .read(move |store| {
                 let object = (bucket, key);
-                let mut known = record_versions(store, &object, &only)?;
-                if is_absent(store, &object)?
-                    && !counterparts(store, bucket, Some(&object.1))?.is_empty()
-                {
-                    known.push(RecordVersion {
-                        version: ELSEWHERE,
-                        state: RecordState::Gone {
-                            successors: Vec::new(),
-                        },
-                    });
-                }
+                let mut known = known_versions(store, &object, &only)?;
+                add_datasets(store, &object, &mut known)?;
                 Ok(known)
             })
             .await
@@ -156,6 +147,24 @@ pub(super) fn check_member(name: &str) -> Result<(), String> {
     }
 }
 
+/// The versions of a key without their data set versions, and [`ELSEWHERE`] if only other sites may have the key.
+pub(super) fn known_versions(
+    store: &Store,
+    object: &(BucketId, ObjectKey),
+    only: &[VersionId],
+) -> Result<Vec<RecordVersion>, StoreError> {
+    let mut known = record_versions(store, object, only)?;
+    if is_absent(store, object)? && !counterparts(store, object.0, Some(&object.1))?.is_empty() {
+        known.push(RecordVersion {
+            version: ELSEWHERE,
+            state: RecordState::Gone {
+                successors: Vec::new(),
+            },
+        });
+    }
+    Ok(known)
+}
+
 /// Whether a key has nothing here, and can be named nevertheless.
 fn is_absent(store: &Store, object: &(BucketId, ObjectKey)) -> Result<bool, StoreError> {
     Ok(
@@ -170,7 +179,8 @@ pub(crate) fn waiting_objects(store: &Store) -> Result<Vec<DestructionTarget>, S
         return Ok(Vec::new());
     };
     let mut waiting = BTreeSet::new();
-    for ((_, object, _), _, key, now) in ready(store, &due, None)? {
+    for found in ready(store, &due, None) {
+        let ((_, object, _), _, key, now) = found?;
         let is_locked = matches!(now, Queued::Locked);
         if (is_locked || due.member.is_some() && matches!(now, Queued::Stored { .. }))
             && let Some(row) = BUCKETS.get(store, &object.bucket)?

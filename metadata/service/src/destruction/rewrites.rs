@@ -7,10 +7,9 @@ use messages::takedown::WaitingShards;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{EraseStep, TransferCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::datasets::find_shown;
+use metadata_state::queries::erasure::key_timeline::KeyTimeline;
 use metadata_state::queries::erasure::queue::{self, Queued, due_erasure, ready};
 use metadata_state::queries::past_states::kept_states;
-use metadata_state::queries::transfers::versions_of_bucket;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{HashedObject, KEPT_HEADS, TableKey};
@@ -145,7 +144,8 @@ fn find_pending(
         return Ok(None);
     };
     let object = HashedObject::new(key.0, &key.1);
-    for ((.., version), row, _, now) in ready(store, &due, Some(object))? {
+    for found in ready(store, &due, Some(object)) {
+        let ((.., version), row, _, now) = found?;
         if let (Some(member), Queued::Stored { is_in_bucket, .. }) = (due.member.clone(), now) {
             let pending = PendingRewrite {
                 member,
@@ -169,10 +169,11 @@ fn place(
     is_in_bucket: bool,
 ) -> Result<Place, StoreError> {
     // A version's own view needs no permission for old object versions, and works in a mirror.
-    for (_, row) in versions_of_bucket(store, key.0)? {
-        if find_shown(store, &row, &key.1)?.is_some_and(|head| head.version == version) {
-            return Ok(Place::Dataset(row.name.version_number()));
-        }
+    if let Some(row) = KeyTimeline::read(store, key)?
+        .datasets(store, version)
+        .next()
+    {
+        return Ok(Place::Dataset(row?.name.version_number()));
     }
     if is_in_bucket {
         return Ok(Place::Bucket);

@@ -159,20 +159,15 @@ impl Transfers {
         Ok(Some(subject))
     }
 
-    /// Notes a version that is about to be erased, if it is a copy of a record with a deleted version. Only its copies tell
-    /// which bytes that had, and so give its key a mark.
+    /// Notes a version that is about to be erased, and is a copy of a [record with a deleted version](unnoted_record). Only its
+    /// copies tell which bytes that had, and so give its key a mark.
     pub(crate) async fn seek_copy(
         &self,
         at: (u64, u32),
+        record: (BucketId, ObjectKey),
         (bucket, key): (BucketId, &ObjectKey),
         version: VersionId,
     ) -> Result<(), MetadataError> {
-        let record = self
-            .core
-            .read(move |store| unnoted_record(store, at, version));
-        let Some(record) = record.await? else {
-            return Ok(());
-        };
         let copy = ApprovedVersion {
             at,
             object: (bucket, key.clone()),
@@ -274,7 +269,7 @@ fn row_name(kind: &str, (number, index): (u64, u32), version: VersionId) -> Stri
 }
 
 /// The bucket and key of the record at this place, if one of its versions has no note, and neither has this copy.
-fn unnoted_record(
+pub(crate) fn unnoted_record(
     store: &Store,
     at: (u64, u32),
     copy: VersionId,

@@ -16,8 +16,8 @@ use messages::metadata::{Arrival, KeyHistory, MetadataError, ObjectState, Record
 use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_kept_or_head, find_shown, find_view};
 use metadata_state::queries::erasure::heads_of;
+use metadata_state::queries::erasure::key_timeline::KeyTimeline;
 use metadata_state::queries::ring_seals::open_destruction;
-use metadata_state::queries::transfers::versions_of_bucket;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{ERASED_VERSIONS, HeadRow, KeptHeadRow, MIRRORS};
 use std::collections::BTreeMap;
@@ -167,19 +167,15 @@ impl Transfers {
         key: &ObjectKey,
         head: HeadRow,
     ) -> Result<Option<(ObjectState, Option<u32>)>, MetadataError> {
-        let name = key.clone();
+        let object = (bucket, key.clone());
         let find = move |store: &Store| {
-            for (_, dataset) in versions_of_bucket(store, bucket)? {
-                let shown = find_kept_or_head(store, &dataset, &name)?;
-                if shown
-                    .as_ref()
-                    .is_some_and(|it| it.head.version == head.version)
-                {
-                    return Ok((
-                        completed(store, bucket, &name, shown)?,
-                        dataset.name.version_number(),
-                    ));
-                }
+            let timeline = KeyTimeline::read(store, &object)?;
+            if let Some(dataset) = timeline.datasets(store, head.version).next().transpose()? {
+                let shown = find_kept_or_head(store, &dataset, &object.1)?;
+                return Ok((
+                    completed(store, bucket, &object.1, shown)?,
+                    dataset.name.version_number(),
+                ));
             }
             let (since, tags) = (head.shown_since(), None);
             Ok((Some(KeptHeadRow { since, head, tags }), None))

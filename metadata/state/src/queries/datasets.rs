@@ -119,23 +119,28 @@ pub fn keeps_any(rows: &impl Rows, id: BucketId) -> Result<bool, StoreError> {
 /// When the store is broken.
 pub fn newest_dataset(
     rows: &impl Rows,
-    (bucket, key): &(BucketId, ObjectKey),
+    key: &(BucketId, ObjectKey),
     revisions: Range<u64>,
 ) -> Result<Option<BucketId>, StoreError> {
-    if revisions.is_empty() {
-        return Ok(None);
-    }
-    // The newest comes first.
-    let from = (*bucket, Descending(revisions.end - 1)).bytes();
-    let mut to = (*bucket, Descending(revisions.start)).bytes();
-    to.push(0);
-    for row in NAMED_REVISIONS.entries_between(rows, &from, &to) {
-        let (_, named) = row?;
-        if named.covers(key) {
-            return Ok(Some(named.dataset));
-        }
-    }
-    Ok(None)
+    datasets_between(rows, key, revisions).next().transpose()
+}
+
+/// All such versions, the newest first.
+pub(crate) fn datasets_between(
+    rows: &impl Rows,
+    (bucket, key): &(BucketId, ObjectKey),
+    revisions: Range<u64>,
+) -> impl Iterator<Item = Result<BucketId, StoreError>> {
+    let named = (!revisions.is_empty()).then(|| {
+        let from = (*bucket, Descending(revisions.end - 1)).bytes();
+        let mut to = (*bucket, Descending(revisions.start)).bytes();
+        to.push(0);
+        NAMED_REVISIONS.entries_between(rows, &from, &to)
+    });
+    named.into_iter().flatten().filter_map(move |row| {
+        let dataset = row.map(|(_, named)| named.covers(key).then_some(named.dataset));
+        dataset.transpose()
+    })
 }
 
 /// Whether data set versions have a key, or are still being removed that had it.

@@ -1,7 +1,7 @@
 //! Counts what the deletion of an object, a bucket or a data set version would delete, page by page.
 
 use crate::queries::copies::has_copy;
-use crate::queries::datasets::find_shown;
+use crate::queries::erasure::key_timeline::KeyTimeline;
 use crate::queries::past_states::{end_of_sharers, kept_states};
 use crate::queries::transfers::is_needed_by_mirror;
 use crate::queries::versions::{self, VersionCursor};
@@ -9,12 +9,12 @@ use crate::reply::TransferRefusal;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BLOBS, BUCKETS, CLOCK, DATASETS, DROPPED_DATASETS, HashedObject, HeadRow, KEPT_BY, KEPT_HEADS,
-    KeptVersion, NAMED_REVISIONS, PARTS, TableKey, prefix_end,
+    BLOBS, BUCKETS, CLOCK, DATASETS, DROPPED_DATASETS, Descending, HashedObject, HeadRow, KEPT_BY,
+    KEPT_HEADS, KeptVersion, NAMED_REVISIONS, PARTS, TableKey, prefix_end,
 };
 use messages::destruction::{DeletionPlan, DestructionTarget, PlanPosition};
 use messages::metadata::{LegalHold, MetadataError};
-use types::id::{BlobId, BucketId};
+use types::id::{BlobId, BucketId, VersionId};
 use types::name::ObjectKey;
 
 /// Most versions that a page reads. No log entry is applied meanwhile.
@@ -56,7 +56,7 @@ pub fn count_page(
         let found = found?;
         read += 1;
         if let KeptVersion::Object(head) = &found.version
-            && is_meant(target, head)
+            && is_meant(target, head.version)
         {
             let retention = head.lock.retention;
             let retention = retention.filter(|retention| retention.left_ms(at_deletion) > 0);
@@ -170,21 +170,29 @@ fn add_datasets(
     target: &DestructionTarget,
     plan: &mut DeletionPlan,
 ) -> Result<(), StoreError> {
-    for named in NAMED_REVISIONS.scan(rows, &bucket.bytes()) {
-        let id = named?.1.dataset;
-        let row = DATASETS.get(rows, &id)?.ok_or(StoreError::Damaged)?;
-        let has_it = match target {
-            DestructionTarget::Object { key, .. } | DestructionTarget::Record { key, .. } => {
-                let shown = find_shown(rows, &row, key)?;
-                // A mirror's state also keeps the objects of past states.
-                let kept = KEPT_BY.scan(rows, &(id, key.clone()).bytes()).next();
-                shown.is_some_and(|head| is_meant(target, &head))
-                    || target.versions().is_empty() && kept.transpose()?.is_some()
+    let object = match target {
+        DestructionTarget::Object { key, .. } | DestructionTarget::Record { key, .. } => {
+            Some((bucket, key.clone()))
+        }
+        _ => None,
+    };
+    let timeline = object.as_ref().map(|it| KeyTimeline::read(rows, it));
+    let timeline = timeline.transpose()?;
+    for row in NAMED_REVISIONS.entries(rows, &bucket.bytes()) {
+        let ((_, Descending(revision)), named) = row?;
+        let mut has_it = true;
+        if let (Some((_, key)), Some(timeline)) = (&object, &timeline) {
+            let shown = timeline.shown_at(revision).filter(|_| named.covers(key));
+            has_it = shown.is_some_and(|version| is_meant(target, version));
+            // A mirror's state also keeps the objects of past states.
+            if !has_it && target.versions().is_empty() && timeline.has_kept_heads {
+                let mut kept = KEPT_BY.scan(rows, &(named.dataset, key.clone()).bytes());
+                has_it = kept.next().transpose()?.is_some();
             }
-            _ => true,
-        };
+        }
         if has_it {
-            plan.datasets.push(row.name);
+            let row = DATASETS.get(rows, &named.dataset)?;
+            plan.datasets.push(row.ok_or(StoreError::Damaged)?.name);
         }
     }
     plan.datasets.reverse();
@@ -192,8 +200,8 @@ fn add_datasets(
 }
 
 /// A record has only the versions that it names.
-fn is_meant(target: &DestructionTarget, head: &HeadRow) -> bool {
-    target.versions().is_empty() || target.versions().contains(&head.version)
+fn is_meant(target: &DestructionTarget, version: VersionId) -> bool {
+    target.versions().is_empty() || target.versions().contains(&version)
 }
 
 /// Whether other objects have some of the data of a version.

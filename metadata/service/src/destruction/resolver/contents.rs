@@ -1,19 +1,24 @@
 //! What a key has, and which of that an erasure takes.
 
 use super::{Origin, Record, Resolver};
+use crate::destruction::findings::known_versions;
 use messages::metadata::{LegalHold, MetadataError, ObjectVersion, WallTime};
 use messages::records::{ELSEWHERE, MAX_RECORD_VERSIONS, RecordState, RecordVersion};
 use messages::resolution::{Fate, Purpose, ResolvedName, StoredVersion};
+use metadata_state::queries::erasure::key_timeline::{KeyTimeline, NumberedDatasets};
 use metadata_state::queries::versions::find_named;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CLOCK, KeptVersion};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{BucketId, BucketName, ObjectKey, VersionId};
+use std::sync::Arc;
+use types::{BucketId, ObjectKey, VersionId};
 
 /// The contents of a key.
 #[derive(Default)]
 pub(super) struct Contents {
     known: Vec<RecordVersion>,
+    /// As in [`StoredVersion::datasets`].
+    runs: BTreeMap<VersionId, Vec<(u32, u32)>>,
     /// The versions that are locked when the waiting time ends, and until when.
     locks: BTreeMap<VersionId, Option<WallTime>>,
 }
@@ -26,11 +31,21 @@ impl Resolver {
         key: &ObjectKey,
         only: &[VersionId],
     ) -> Result<Contents, MetadataError> {
-        let all = self
-            .destructions
-            .record_versions(bucket, key.clone(), only.to_vec());
+        let (object, only) = ((bucket, key.clone()), only.to_vec());
+        let datasets = self.datasets(bucket).await?;
+        let read = move |store: &Store| {
+            let (all, mut runs) = (known_versions(store, &object, &only)?, BTreeMap::new());
+            let timeline = KeyTimeline::read(store, &object)?;
+            for it in &all {
+                if let RecordState::Stored { .. } = it.state {
+                    runs.insert(it.version, timeline.runs(&datasets, it.version));
+                }
+            }
+            Ok((all, runs))
+        };
+        let (all, runs) = self.destructions.core.read(read).await?;
         let mut known = Vec::new();
-        for it in all.await? {
+        for it in all {
             // Only its copies reveal a deleted version, and they may all be hidden.
             let is_hidden = self.buckets.steward.is_some()
                 && it.version != ELSEWHERE
@@ -47,7 +62,19 @@ impl Resolver {
             let read = move |store: &Store| locked(store, &object, versions, after_ms);
             locks = self.destructions.core.read(read).await?;
         }
-        Ok(Contents { known, locks })
+        Ok(Contents { known, runs, locks })
+    }
+
+    async fn datasets(&self, bucket: BucketId) -> Result<Arc<NumberedDatasets>, MetadataError> {
+        // Keys are read side by side. The lock lets only the first of them read the bucket's versions.
+        let mut known = self.datasets.lock().await;
+        if let Some(datasets) = known.get(&bucket) {
+            return Ok(Arc::clone(datasets));
+        }
+        let read = move |store: &Store| NumberedDatasets::read(store, bucket);
+        let datasets = Arc::new(self.destructions.core.read(read).await?);
+        known.insert(bucket, Arc::clone(&datasets));
+        Ok(datasets)
     }
 
     /// Selects the `wanted` contents of a record, or without any, all that it has. Returns its origin, unless it has none of them.
@@ -166,14 +193,14 @@ impl Contents {
             length,
             modified,
             is_in_bucket,
-            datasets,
+            ..
         }) = state.map(|it| &it.state)
         {
             name.stored = Some(StoredVersion {
                 length: *length,
                 modified: *modified,
                 is_in_bucket: *is_in_bucket,
-                datasets: runs(datasets),
+                datasets: self.runs[&version].clone(),
                 locked_until: lock.copied().flatten(),
             });
         }
@@ -232,17 +259,6 @@ fn locked(
         }
     }
     Ok(locks)
-}
-
-fn runs(datasets: &[BucketName]) -> Vec<(u32, u32)> {
-    let mut runs: Vec<(u32, u32)> = Vec::new();
-    for number in BTreeSet::from_iter(datasets.iter().filter_map(BucketName::version_number)) {
-        match runs.last_mut() {
-            Some((_, last)) if *last + 1 == number => *last = number,
-            _ => runs.push((number, number)),
-        }
-    }
-    runs
 }
 
 #[cfg(test)]

@@ -26,9 +26,11 @@ use messages::metadata::MetadataError;
 use messages::resolution::{Fate, ListLine, Purpose, Resolved, ResolvedName, ResolvedOutcome};
 use messages::takedown::{ListEntry, ListSummary, ListedSum, MAX_LIST_BYTES};
 use metadata_state::feature_level;
+use metadata_state::queries::erasure::key_timeline::NumberedDatasets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 use types::{BucketId, ObjectKey, VersionId};
 
@@ -43,6 +45,8 @@ struct Resolution {
 struct Resolver {
     destructions: Arc<Destructions>,
     buckets: KnownBuckets,
+    /// Of each bucket, as they were before its first key was read.
+    datasets: Mutex<BTreeMap<BucketId, Arc<NumberedDatasets>>>,
     purpose: Purpose,
     until: Option<Instant>,
     /// What operators approve.
@@ -100,6 +104,7 @@ async fn resolve(
         sought: Sought::within(buckets.listable()),
         destructions,
         buckets,
+        datasets: Mutex::default(),
         purpose,
         until: patience_ms.and_then(|it| Instant::now().checked_add(Duration::from_millis(it))),
         records: BTreeMap::new(),

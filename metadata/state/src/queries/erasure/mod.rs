@@ -2,6 +2,7 @@
 
 pub(crate) mod by_key;
 pub mod equals;
+pub mod key_timeline;
 pub mod queue;
 pub mod record_versions;
 pub mod targets;

@@ -182,26 +182,23 @@ pub(crate) fn find_row(
 }
 
 /// The first object versions that are ready to be erased, each with its key. `of` chooses one object.
-///
-/// # Errors
-/// When the store is broken.
-pub fn ready(
-    rows: &impl Rows,
+pub fn ready<'r, R: Rows>(
+    rows: &'r R,
     due: &DueErasure,
     of: Option<HashedObject>,
-) -> Result<Vec<(QueueKey, QueuedRow, ObjectKey, Queued)>, StoreError> {
+) -> impl Iterator<Item = Result<(QueueKey, QueuedRow, ObjectKey, Queued), StoreError>> + use<'r, R>
+{
     let prefix = of.map_or(QueueStage::Erase.bytes(), |of| {
         (QueueStage::Erase, of).bytes()
     });
-    let mut ready = Vec::new();
-    for (at, row) in first_rows(rows, &prefix)? {
-        if row.at == due.at {
-            let key = row.key.clone().ok_or(StoreError::Damaged)?;
-            let now = look_at(rows, at.1, &key, at.2)?;
-            ready.push((at, row, key, now));
-        }
-    }
-    Ok(ready)
+    let (first, record) = (ERASURE_QUEUE.entries(rows, &prefix).take(AT_ONCE), due.at);
+    let own = first.filter(move |found| !matches!(found, Ok((_, row)) if row.at != record));
+    own.map(move |found| {
+        let (at, row) = found?;
+        let key = row.key.clone().ok_or(StoreError::Damaged)?;
+        let now = look_at(rows, at.1, &key, at.2)?;
+        Ok((at, row, key, now))
+    })
 }
 
 /// Whether an object version is ready to be erased.

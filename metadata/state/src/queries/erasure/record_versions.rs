@@ -1,9 +1,8 @@
 //! Lists the contents of a key, from which operators choose what an erasure takes.
 
 use super::heads_of;
+use super::key_timeline::KeyTimeline;
 use crate::queries::copies::{has_copy, has_sent_copy};
-use crate::queries::datasets::find_shown;
-use crate::queries::transfers::versions_of_bucket;
 use crate::queries::versions::find_named;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
@@ -13,12 +12,12 @@ use messages::metadata::ObjectVersion;
 use messages::records::{MAX_RECORD_VERSIONS, RecordState, RecordVersion};
 use std::collections::{BTreeMap, BTreeSet};
 use types::id::{BucketId, VersionId};
-use types::name::{BucketName, ObjectKey};
+use types::name::ObjectKey;
 
 /// Most records of one version's copies that are searched for a successor.
 const MAX_COPIES_READ: usize = 5000;
 
-/// As the call with this name. Versions that are gone are listed whatever `only` is.
+/// As the call with this name, before [`add_datasets`]. Versions that are gone are listed whatever `only` is.
 ///
 /// # Errors
 /// When the store is broken.
@@ -27,12 +26,6 @@ pub fn record_versions(
     key: &(BucketId, ObjectKey),
     only: &[VersionId],
 ) -> Result<Vec<RecordVersion>, StoreError> {
-    let mut shown: BTreeMap<VersionId, Vec<BucketName>> = BTreeMap::new();
-    for (_, dataset) in versions_of_bucket(rows, key.0)?.into_iter().rev() {
-        if let Some(head) = find_shown(rows, &dataset, &key.1)? {
-            shown.entry(head.version).or_default().push(dataset.name);
-        }
-    }
     let (mut heads, mut present) = (Vec::new(), BTreeSet::new());
     for head in heads_of(rows, key) {
         let head = head?;
@@ -44,8 +37,7 @@ pub fn record_versions(
     heads.sort_by_key(|head| std::cmp::Reverse(head.born));
     let mut all = Vec::new();
     for head in heads {
-        let (version, datasets) = (head.version, shown.remove(&head.version));
-        let datasets = datasets.unwrap_or_default();
+        let (version, datasets) = (head.version, Vec::new());
         let state = match head.is_note() {
             true => RecordState::Erased { datasets },
             false => RecordState::Stored {
@@ -59,6 +51,27 @@ pub fn record_versions(
     }
     all.extend(gone_versions(rows, key, &present)?);
     Ok(all)
+}
+
+/// Names the data set versions that show each version of a key, the oldest first.
+///
+/// # Errors
+/// When the store is broken.
+pub fn add_datasets(
+    rows: &impl Rows,
+    key: &(BucketId, ObjectKey),
+    versions: &mut [RecordVersion],
+) -> Result<(), StoreError> {
+    let timeline = KeyTimeline::read(rows, key)?;
+    for RecordVersion { version, state } in versions {
+        if let RecordState::Stored { datasets, .. } | RecordState::Erased { datasets } = state {
+            for dataset in timeline.datasets(rows, *version) {
+                datasets.push(dataset?.name);
+            }
+            datasets.reverse();
+        }
+    }
+    Ok(())
 }
 
 /// The versions that the key no longer has, and of which other objects or other sites have copies.

@@ -85,8 +85,12 @@ async fn places(
         };
         places.push(("version", version.to_string(), note.to_owned()));
     }
-    let datasets = servers.datasets(*bucket).await?;
-    for export in servers.bucket_transfers(*bucket).await?.exports {
+    let exports = servers.bucket_transfers(*bucket).await?.exports;
+    let datasets = match exports.is_empty() {
+        true => Vec::new(),
+        false => servers.datasets(*bucket).await?,
+    };
+    for export in exports {
         let dataset = datasets
             .iter()
             .find(|it| it.shown_identity() == export.identity);

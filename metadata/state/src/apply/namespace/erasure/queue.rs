@@ -73,7 +73,8 @@ pub(in crate::apply) fn obstacle(rows: &impl Rows) -> Result<Option<Refusal>, St
         return Ok(None);
     };
     let mut locked = None;
-    for ((_, object, version), row, key, now) in ready(rows, &due, None)? {
+    for found in ready(rows, &due, None) {
+        let ((_, object, version), row, key, now) = found?;
         match now {
             Queued::Stored { .. } if due.member.is_some() => {
                 return Ok(Some(Refusal::Transfer(TransferRefusal::AwaitsRewrite)));
@@ -208,7 +209,8 @@ fn end_what_needs_nobody(txn: &mut Txn<'_>, due: &DueErasure) -> Result<bool, Ap
         }
     }
     let is_waiting = obstacle(txn)?.is_some();
-    for (at, row, key, now) in ready(txn, due, None)? {
+    let first: Vec<_> = ready(txn, due, None).collect::<Result<_, _>>()?;
+    for (at, row, key, now) in first {
         let ended = match now {
             Queued::Gone => QueueEnd::Gone,
             Queued::Note => QueueEnd::Clean,
