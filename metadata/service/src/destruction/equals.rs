@@ -6,10 +6,11 @@
 
 use super::Destructions;
 use super::doubts::Doubts;
+use super::equal_groups::EqualGroups;
 use crate::objects::fingerprint::{Fingerprint, sums_of};
 use crate::transfers::outgoing_requests::Subject;
 use messages::metadata::MetadataError;
-use messages::resolution::Fate;
+use messages::resolution::{Fate, ResolvedName};
 use messages::takedown::ListedSum;
 use metadata_state::queries::erasure::equals::{Candidate, WalkPosition, Wanted, candidates};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +25,8 @@ pub(super) struct Sought {
     versions: Vec<Subject>,
     /// Places in `versions`, by each ETag and hash.
     by_mark: BTreeMap<String, Vec<usize>>,
-    by_id: BTreeMap<VersionId, Vec<usize>>,
+    ids: BTreeSet<VersionId>,
+    pub(super) equal: EqualGroups,
     pub(super) doubts: Doubts,
     sums: BTreeSet<ListedSum>,
     /// The length tells the algorithm.
@@ -33,8 +35,8 @@ pub(super) struct Sought {
 
 pub(super) struct Match {
     pub(super) object: Candidate,
-    /// The places of the records that it equals.
-    pub(super) records: BTreeSet<u32>,
+    /// The groups of records that it equals.
+    pub(super) equal: Vec<usize>,
     /// The groups of records that it may be, and its first ETag.
     pub(super) doubts: (Vec<usize>, String),
     pub(super) sums: Vec<ListedSum>,
@@ -47,6 +49,18 @@ impl Match {
         match self.is_source {
             true => Fate::Source,
             false => Fate::Equal,
+        }
+    }
+
+    /// As a receipt has it.
+    pub(super) fn name(&self, fate: Fate) -> ResolvedName {
+        let object = &self.object;
+        ResolvedName {
+            bucket: Some(object.name.clone()),
+            id: Some(object.bucket),
+            key: Some(object.key.clone()),
+            versions: vec![object.head.version],
+            ..ResolvedName::new(fate)
         }
     }
 }
@@ -73,7 +87,7 @@ impl Destructions {
             if !object.is_compared {
                 matches.push(Match {
                     object,
-                    records: BTreeSet::new(),
+                    equal: Vec::new(),
                     doubts: Default::default(),
                     sums: Vec::new(),
                     is_source: false,
@@ -89,7 +103,7 @@ impl Destructions {
                 Err(MetadataError::RowDamaged | MetadataError::NoSuchBucket) => continue,
                 attributes => attributes?,
             };
-            let (mut records, mut doubts) = (BTreeSet::new(), Vec::new());
+            let (mut equal, mut doubts) = (Vec::new(), Vec::new());
             let length = (object.tenant, object.head.length.get());
             if sought.wanted.lengths.contains(&length) {
                 let name = (object.bucket, &object.key);
@@ -98,18 +112,19 @@ impl Destructions {
                     Err(MetadataError::NoSuchBucket) => continue,
                     own => own?,
                 };
-                records = sought.records_in(&object, &attributes, &own);
+                let (hashes, copies) = (own.hashes.values(), &object.copies);
+                equal = sought.equal.about(length, &attributes, hashes, copies);
                 doubts = sought.doubts_about(&object, &attributes, &own);
             }
             let sums = sought.listed(&object, &sums_of(&attributes));
             unknown += u64::from(sums.is_none());
             let sums = sums.unwrap_or_default();
-            let is_like_a_record = !records.is_empty() || !doubts.is_empty();
+            let is_like_a_record = !equal.is_empty() || !doubts.is_empty();
             if is_like_a_record || !sums.is_empty() || !object.spelled_like.is_empty() {
                 matches.push(Match {
-                    is_source: object.copies.iter().any(|it| sought.by_id.contains_key(it)),
+                    is_source: object.copies.iter().any(|it| sought.ids.contains(it)),
                     object,
-                    records,
+                    equal,
                     doubts: (doubts, attributes.first_etag().to_owned()),
                     sums,
                 });
@@ -162,6 +177,9 @@ impl Sought {
             if let Some(tenant) = it.tenant {
                 let length = (tenant, it.record.length);
                 self.doubts.add(length, &it.record.etag, &own, it.at.1);
+                let hashes = own.hashes.values();
+                self.equal
+                    .add((tenant, it.version), &it.record, hashes, it.at.1);
             }
             let marks = own
                 .hashes
@@ -177,10 +195,7 @@ impl Sought {
                     places.push(self.versions.len());
                 }
             }
-            self.by_id
-                .entry(it.version)
-                .or_default()
-                .push(self.versions.len());
+            self.ids.insert(it.version);
             self.versions.push(it);
         }
         for listed in sums {
@@ -230,31 +245,6 @@ impl Sought {
     pub(super) fn in_doubt<'s>(&'s self, found: &'s Match) -> impl Iterator<Item = u32> {
         let (groups, etag) = &found.doubts;
         groups.iter().flat_map(|it| self.doubts.records(*it, etag))
-    }
-
-    fn records_in(
-        &self,
-        object: &Candidate,
-        attributes: &Attributes,
-        own: &Fingerprint,
-    ) -> BTreeSet<u32> {
-        let length = object.head.length.get();
-        let by_etag = self
-            .with_mark(attributes.first_etag())
-            .filter(|it| it.record.is_in(length, attributes));
-        let by_sum = own.hashes.values().flat_map(|sum| self.with_mark(sum));
-        // A copy in parts has another ETag than its source.
-        let copies = object
-            .copies
-            .iter()
-            .filter_map(|it| self.by_id.get(it))
-            .flatten()
-            .map(|at| &self.versions[*at]);
-        let equal = by_etag.chain(by_sum).chain(copies);
-        equal
-            .filter(|it| (it.tenant, it.record.length) == (Some(object.tenant), length))
-            .map(|it| it.at.1)
-            .collect()
     }
 
     /// Those of an object's sums that are listed. `None`: one that is not known may be.

@@ -2,6 +2,8 @@
 
 mod copy_keys;
 mod doubts;
+mod equal_groups;
+mod equal_tally;
 mod equals;
 mod erasure;
 pub(crate) mod findings;

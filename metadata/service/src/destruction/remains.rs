@@ -2,15 +2,16 @@
 
 use super::Destructions;
 use super::doubts::Group;
+use super::equal_tally::{EqualTally, MAX_NAMED};
 use super::equals::{Match, Sought};
 use super::receipt_names::StayingNames;
 use crate::transfers::outgoing_requests::Subject;
 use messages::destruction::DestructionTarget;
-use messages::metadata::{ErasureObstacle, MetadataError};
-use messages::records::{ELSEWHERE, RemainingVersion, TargetOutcome};
+use messages::metadata::MetadataError;
+use messages::records::{ELSEWHERE, TargetOutcome};
 use messages::resolution::Fate;
 use messages::takedown::{ListEntry, ListedSum, PAGE_BYTES, PAGE_ENTRIES, SumFinding};
-use metadata_core::keyring::targets::{DestroyedTarget, EqualVersions, NamedTargets};
+use metadata_core::keyring::targets::{DestroyedTarget, NamedTargets};
 use metadata_state::command::{DestructionCommand, ListCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::copies::is_alive;
@@ -27,19 +28,13 @@ use tokio::time::Instant;
 use types::codec;
 use types::{BucketId, BucketName, ObjectKey, VersionId};
 
-/// Most equal versions that a receipt names for one record.
-const MAX_NAMED: usize = 20;
-
 /// The leader's search for one destruction. Records are known by their places.
 #[derive(Default)]
 pub(super) struct Remains {
     number: u64,
     sought: Sought,
-    buckets: BTreeMap<u32, BucketId>,
-    /// What the erasures have found themselves.
-    counted: BTreeMap<u32, Vec<VersionId>>,
     next: Option<WalkPosition>,
-    equal: BTreeMap<u32, EqualVersions>,
+    equal: EqualTally,
     /// What is left of the groups that have raised a doubt, and the records that some object may be.
     undoubted: BTreeMap<usize, Group>,
     uncompared: BTreeSet<u32>,
@@ -141,7 +136,7 @@ impl Destructions {
         remains: &Remains,
         record: &mut DestroyedTarget,
     ) -> Result<(), MetadataError> {
-        record.equal = remains.equal.get(&at.1).cloned().unwrap_or_default();
+        record.equal = remains.equal.of(at.1);
         if !remains.has_names {
             return Ok(());
         }
@@ -173,18 +168,20 @@ impl Destructions {
                     ..Remains::default()
                 },
             );
+            let (mut buckets, mut counted) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
             for (.., it) in noted {
-                remains.buckets.entry(it.at.1).or_insert(it.bucket);
+                buckets.entry(it.at.1).or_insert(it.bucket);
                 // A shard that is left has not had the member, or is outstanding itself.
                 erased.extend((it.member.is_none() || !is_alive(store, it.version)?).then_some(it));
             }
             for row in ERASURE_OUTCOMES.entries(store, &number.bytes()) {
                 let ((_, index), outcome) = row?;
                 for it in outcome.first_remaining {
-                    remains.counted.entry(index).or_default().push(it.version);
+                    counted.entry(index).or_default().push(it.version);
                     remains.named.insert(it.version);
                 }
             }
+            remains.equal = EqualTally::new(buckets, counted);
             for row in ERASED_NAMES.entries(store, &number.bytes()) {
                 let ((_, index, version), _) = row?;
                 remains.with_names.insert(index);
@@ -258,45 +255,23 @@ impl Remains {
         let is_listed = self.keys.contains(&(bucket, found.object.key.clone()));
         let is_similar = !is_listed && !found.object.spelled_like.is_empty();
         if !self.named.contains(&version) {
-            if !found.records.is_empty() {
-                let records = found.records.iter().copied();
-                self.names.note(&found, found.fate(), records);
+            if !found.equal.is_empty() {
+                let name = found.name(found.fate());
+                self.names
+                    .note_equal(name, &self.sought.equal, &found.equal);
             } else if is_similar {
                 let records = found.object.spelled_like.iter().copied();
-                self.names.note(&found, Fate::Similar, records);
+                self.names.note(found.name(Fate::Similar), records);
             } else {
                 // More would cost the records times the objects.
                 let records = self.sought.in_doubt(&found).take(MAX_NAMED);
-                self.names.note(&found, Fate::SameLength, records);
+                self.names.note(found.name(Fate::SameLength), records);
             }
             self.note_doubts(&found);
         }
-        let Match { records, sums, .. } = found;
-        for index in records {
-            if self
-                .counted
-                .get(&index)
-                .is_none_or(|it| !it.contains(&version))
-            {
-                let equal = self.equal.entry(index).or_default();
-                let place = if self.buckets.get(&index) == Some(&bucket) {
-                    0
-                } else {
-                    equal.first.len()
-                };
-                equal.first.insert(
-                    place,
-                    RemainingVersion {
-                        bucket,
-                        version,
-                        obstacle: ErasureObstacle::NotApproved,
-                    },
-                );
-                equal.first.truncate(MAX_NAMED);
-                equal.count += 1;
-            }
-        }
-        self.stored_sums.extend(sums);
+        self.equal
+            .note(&self.sought.equal, &found.equal, (bucket, version));
+        self.stored_sums.extend(found.sums);
     }
 
     fn note_doubts(&mut self, found: &Match) {
@@ -311,7 +286,7 @@ impl Remains {
 
     fn finding(&self, target: ListedSum) -> SumFinding {
         let erased = || self.sought.with_mark(&target.sum).map(|it| it.at.1);
-        let is_left = |index| self.counted.contains_key(&index) || self.equal.contains_key(&index);
+        let is_left = |index| self.equal.is_left(index);
         let outcome = if self.stored_sums.contains(&target) || erased().any(is_left) {
             TargetOutcome::Outstanding
         } else if erased().any(|it| self.uncompared.contains(&it)) {

@@ -2,7 +2,7 @@
 
 use super::contents::Contents;
 use super::{Origin, Record, Resolver};
-use crate::destruction::equals::Match;
+use crate::destruction::equals::{Match, Sought};
 use crate::side_by_side::side_by_side;
 use crate::transfers::held_requests::ApprovedVersion;
 use messages::metadata::MetadataError;
@@ -11,7 +11,7 @@ use messages::takedown::PAGE_ENTRIES;
 use std::collections::BTreeMap;
 use types::{TenantId, VersionId};
 
-/// The first origin of each content and member. The walk then costs the records plus the objects, however many are equal.
+/// The first origin of each content and member. It stands for the others.
 #[derive(Default)]
 pub(super) struct Classes(BTreeMap<Class, usize>);
 
@@ -37,7 +37,10 @@ impl Resolver {
             }
         );
         // What is selected now is sought in the next round.
-        let (sought, before) = (self.sought.clone(), self.origins.len());
+        let (mut sought, before) = (self.sought.clone(), self.origins.len());
+        // An equal object is told once for each member.
+        let member = |at: u32| &self.origins[at as usize].record.member;
+        sought.equal.keep_first_of_each(member);
         let mut next = Some(Default::default());
         self.just_added.clear();
         while next.is_some() && self.has_time() {
@@ -46,12 +49,12 @@ impl Resolver {
                 .destructions
                 .next_matches(&sought, &mut next, &mut 0)
                 .await?;
-            found.retain(|it| !self.fates(it).is_empty());
+            found.retain(|it| !self.fates(&sought, it).is_empty());
             let contents = side_by_side(&found, |it| self.contents_of(it)).await?;
             for (it, contents) in found.iter().zip(contents) {
                 let (bucket, key, version) =
                     (it.object.bucket, &it.object.key, it.object.head.version);
-                for (fate, origin) in self.fates(it) {
+                for (fate, origin) in self.fates(&sought, it) {
                     let name = self.name(fate, origin, bucket, key);
                     // The keys that are similar to an added one were never listed in any spelling.
                     let is_added =
@@ -123,14 +126,15 @@ impl Resolver {
     }
 
     /// Why an object version is told, once for each member that would stay in it.
-    fn fates(&self, found: &Match) -> Vec<(Fate, usize)> {
+    fn fates(&self, sought: &Sought, found: &Match) -> Vec<(Fate, usize)> {
         let object = &found.object;
         if self.is_taken(object.head.version, None) {
             return Vec::new();
         }
-        let equal = found.records.iter().map(|&at| (found.fate(), at as usize));
+        let equal = sought.equal.records(&found.equal).into_iter();
+        let equal = equal.map(|at| (found.fate(), at as usize));
         // One member stands for all. Otherwise the names would be the records times the objects.
-        let mut in_doubt = self.sought.in_doubt(found).map(|at| at as usize);
+        let mut in_doubt = sought.in_doubt(found).map(|at| at as usize);
         let in_doubt = in_doubt.find(|&at| {
             !self.is_taken(object.head.version, self.origins[at].record.member.as_ref())
         });

@@ -1,10 +1,11 @@
 //! Walks through buckets, for the object versions that are as long as a record, may have a listed sum, or are spelled like a
 //! record.
 
-use super::{heads_after, heads_of};
+use super::{MAX_READ, heads_after, heads_of};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{BUCKETS, COPIES, HashedObject, HeadRow, TableKey};
+use messages::metadata::Bucket;
 use std::collections::{BTreeMap, BTreeSet};
 use types::TenantId;
 use types::folded_name::fold;
@@ -13,6 +14,8 @@ use types::name::{BucketName, ObjectKey};
 
 /// Most copies that are listed for a candidate.
 const MAX_COPIES: usize = 500;
+/// Even the page of an empty bucket takes so many scans. Each counts as a row.
+const SCANS_OF_PAGE: usize = 4;
 
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
@@ -76,7 +79,7 @@ pub struct Candidate {
     pub spelled_like: Vec<u32>,
 }
 
-/// Those of the next stretch, and where to go on.
+/// Those of the next stretch, and where to go on. Small buckets share a stretch.
 ///
 /// # Errors
 /// When the store is broken.
@@ -85,18 +88,35 @@ pub fn candidates(
     wanted: &Wanted,
     (first, after): WalkPosition,
 ) -> Result<(Vec<Candidate>, Option<WalkPosition>), StoreError> {
-    let found = BUCKETS
-        .entries_between(rows, &BucketId::new(first).bytes(), &[0xff; 9])
-        .next();
-    let Some((bucket, row)) = found.transpose()? else {
-        return Ok((Vec::new(), None));
-    };
-    let (tenant, next_bucket) = (row.bucket.tenant, (bucket.get() + 1, None));
-    let takes_all = wanted.has_sums_in(bucket);
-    if !wanted.enters(bucket, tenant) {
-        return Ok((Vec::new(), Some(next_bucket)));
+    let (mut all, mut read) = (Vec::new(), 0);
+    for row in BUCKETS.entries_between(rows, &BucketId::new(first).bytes(), &[0xff; 9]) {
+        let (id, row) = row?;
+        let after = after.clone().filter(|_| id.get() == first);
+        if read >= MAX_READ {
+            return Ok((all, Some((id.get(), after))));
+        }
+        read += 1;
+        if wanted.enters(id, row.bucket.tenant) {
+            let (heads, last) = add_page(rows, wanted, &row.bucket, after, &mut all)?;
+            if last.is_some() {
+                return Ok((all, Some((id.get(), last))));
+            }
+            read += SCANS_OF_PAGE + heads;
+        }
     }
-    let after = after.filter(|_| bucket.get() == first);
+    Ok((all, None))
+}
+
+/// Adds those of a bucket's next page. Returns how many rows it has, and the key after which the bucket goes on.
+fn add_page(
+    rows: &impl Rows,
+    wanted: &Wanted,
+    within: &Bucket,
+    after: Option<ObjectKey>,
+    all: &mut Vec<Candidate>,
+) -> Result<(usize, Option<ObjectKey>), StoreError> {
+    let (bucket, tenant) = (within.id, within.tenant);
+    let takes_all = wanted.has_sums_in(bucket);
     let (mut listed, last) = heads_after(rows, bucket, "", after)?;
     // The list may end among the versions of its last key.
     if let Some(last) = &last {
@@ -105,7 +125,7 @@ pub fn candidates(
             listed.push((last.clone(), Some(head?)));
         }
     }
-    let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
+    let (count, mut seen) = (listed.len(), BTreeSet::new());
     for (key, head) in listed {
         let Some(head) = head.filter(|it| !it.is_note()) else {
             continue;
@@ -124,7 +144,7 @@ pub fn candidates(
             all.push(Candidate {
                 tenant,
                 bucket,
-                name: row.bucket.name.clone(),
+                name: within.name.clone(),
                 key,
                 head,
                 copies,
@@ -133,8 +153,5 @@ pub fn candidates(
             });
         }
     }
-    Ok((
-        all,
-        Some(last.map_or(next_bucket, |key| (bucket.get(), Some(key)))),
-    ))
+    Ok((count, last))
 }
