@@ -2,13 +2,12 @@
 
 use super::Objects;
 use messages::metadata::{
-    AUTOMATIC_VERSIONS, Dataset, DatasetDescription, DatasetIdentity, MetadataError, NameDataset,
-    ParentDataset,
+    Dataset, DatasetDescription, DatasetIdentity, MetadataError, NameDataset, ParentDataset,
 };
 use metadata_core::errors::report_damaged;
 use metadata_state::command::{NameDescribedDataset, NamespaceCommand};
 use metadata_state::feature_level;
-use metadata_state::queries::datasets::find_dataset;
+use metadata_state::queries::datasets::{find_dataset, find_parent};
 use metadata_state::store::Store;
 use metadata_state::tables::{DESCRIPTIONS, DROPPED_DATASETS};
 use types::id::BucketId;
@@ -25,11 +24,9 @@ impl Objects {
             .check_lengths()
             .map_err(MetadataError::Malformed)?;
         let bucket = name.bucket;
-        let earlier = self.datasets(bucket).await?;
-        let is_automatic = |it: &Dataset| it.name.version_number() > Some(AUTOMATIC_VERSIONS);
-        let parent = earlier
-            .iter()
-            .rfind(|it| it.prefix == name.prefix && !is_automatic(it));
+        let prefix = name.prefix.clone();
+        let find = move |store: &Store| find_parent(store, bucket, prefix.as_ref());
+        let parent = self.core.read(find).await?.map(|(id, row)| row.shown(id));
         description.parent = parent.map(|parent| ParentDataset {
             name: parent.name.to_string(),
             identity: parent.shown_identity().to_string(),

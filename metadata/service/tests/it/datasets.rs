@@ -1,6 +1,7 @@
 //! Versions of data sets, compared with copies of everything that their bucket showed.
 
 mod changes;
+mod churn;
 
 use crate::fixture::{World, bucket_name, key};
 use crate::service::Gateway;

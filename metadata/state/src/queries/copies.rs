@@ -10,7 +10,7 @@
 //! It also finds the copies that may have left for another site. Their records stay when they are gone here.
 
 use crate::feature_level;
-use crate::queries::datasets;
+use crate::queries::dataset_walk;
 use crate::queries::sent_copies::SentRevisions;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
@@ -24,7 +24,7 @@ use messages::destruction::DestructionTarget;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::id::{BucketId, VersionId};
-use types::name::{BucketName, ObjectKey};
+use types::name::BucketName;
 
 /// Most records or objects that one step reads. No log entry is applied meanwhile.
 const MAX_READ: usize = 500;
@@ -171,11 +171,9 @@ impl CopySearch {
         };
         let first = dataset.source.bytes();
         let end = prefix_end(&first).ok_or(StoreError::Damaged)?;
-        let mut last: Option<ObjectKey> = None;
-        for (read, row) in datasets::walk(rows, &dataset, from.max(&first), &end).enumerate() {
+        for (read, row) in dataset_walk::walk(rows, &dataset, from, &end).enumerate() {
             let row = row?;
-            // A step ends only between two keys.
-            if read >= MAX_READ && last.as_ref() != Some(&row.key) {
+            if read >= MAX_READ {
                 self.next_object = Some((dataset.source, row.key).bytes().into());
                 break;
             }
@@ -183,7 +181,6 @@ impl CopySearch {
                 let object = HashedObject::new(dataset.source, &row.key);
                 self.push((object, head.version).bytes(), 0);
             }
-            last = Some(row.key);
         }
         Ok(())
     }

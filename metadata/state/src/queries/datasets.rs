@@ -3,6 +3,7 @@
 //! A key showed, at revision N: the kept head since N or before and until after N; or its head, if that is since N or
 //! before; otherwise nothing. At most one row of a key fits.
 
+use crate::queries::dataset_walk::{WalkedKey, walk};
 use crate::queries::listing::{ListingScope, RowPage};
 use crate::reply::MAX_DATASETS;
 use crate::store::StoreError;
@@ -11,13 +12,13 @@ use crate::tables::{
     BUCKETS, BucketRow, DATASETS, DatasetRow, Descending, HEADS, HeadRow, KEPT_BY, KEPT_HEADS,
     KeptHeadRow, MIRRORS, NAMED_REVISIONS, TableKey, prefix_end,
 };
-use messages::metadata::{Bucket, DatasetObjects, ListObjects};
+use messages::metadata::{AUTOMATIC_VERSIONS, Bucket, DatasetObjects, ListObjects};
 use std::ops::Range;
 use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
-/// Most rows of a page that do not belong to the version. After them the page ends early.
-const MAX_HIDDEN_ROWS: usize = 20_000;
+/// Most keys of a page that do not belong to the version. After them the page ends early.
+const MAX_HIDDEN_KEYS: usize = 20_000;
 
 /// A data set version, with the bucket that it belongs to.
 #[derive(Clone, Debug)]
@@ -138,6 +139,29 @@ pub fn newest_dataset(
     Ok(None)
 }
 
+/// The newest version of a bucket with this prefix that the cluster has not named by itself, with its id.
+///
+/// # Errors
+/// When the store is broken.
+pub fn find_parent(
+    rows: &impl Rows,
+    bucket: BucketId,
+    prefix: Option<&ObjectKey>,
+) -> Result<Option<(BucketId, DatasetRow)>, StoreError> {
+    for row in NAMED_REVISIONS.scan(rows, &bucket.bytes()) {
+        let (_, named) = row?;
+        if named.prefix.as_ref() != prefix {
+            continue;
+        }
+        let dataset = DATASETS.get(rows, &named.dataset)?;
+        let dataset = dataset.ok_or(StoreError::Damaged)?;
+        if dataset.name.version_number() <= Some(AUTOMATIC_VERSIONS) {
+            return Ok(Some((named.dataset, dataset)));
+        }
+    }
+    Ok(None)
+}
+
 /// Whether data set versions have a key, or are still being removed that had it.
 ///
 /// # Errors
@@ -182,11 +206,8 @@ pub fn find_kept_or_head(
         return Ok(None);
     }
     let row_key = (dataset.source, key.clone());
-    let mut from = row_key.bytes();
-    dataset.revision.saturating_add(1).write(&mut from);
-    let end = prefix_end(&row_key.bytes()).ok_or(StoreError::Damaged)?;
-    let kept = KEPT_HEADS.entries_between(rows, &from, &end).next();
-    if let Some((_, kept)) = kept.transpose()?
+    let kept = kept_beyond(rows, &row_key, dataset.revision)?.next();
+    if let Some(kept) = kept.transpose()?
         && kept.since <= dataset.revision
     {
         return Ok(Some(kept));
@@ -200,7 +221,7 @@ pub fn find_kept_or_head(
     }))
 }
 
-/// A version that only data set versions keep.
+/// A version that only data set versions keep. `born` is the revision that created it.
 ///
 /// # Errors
 /// When the store is broken.
@@ -208,14 +229,27 @@ pub fn find_kept_version(
     rows: &impl Rows,
     key: &(BucketId, ObjectKey),
     version: VersionId,
+    born: u64,
 ) -> Result<Option<HeadRow>, StoreError> {
-    for row in KEPT_HEADS.entries(rows, &key.bytes()) {
-        let (_, kept) = row?;
-        if kept.head.version == version {
-            return Ok(Some(kept.head));
+    for kept in kept_beyond(rows, key, born)? {
+        let head = kept?.head;
+        if head.version == version {
+            return Ok(Some(head));
         }
     }
     Ok(None)
+}
+
+/// The kept heads that a key showed until after a revision, the oldest first.
+fn kept_beyond<'r, R: Rows>(
+    rows: &'r R,
+    key: &(BucketId, ObjectKey),
+    revision: u64,
+) -> Result<impl Iterator<Item = Result<KeptHeadRow, StoreError>> + use<'r, R>, StoreError> {
+    let mut from = key.bytes();
+    let end = prefix_end(&from).ok_or(StoreError::Damaged)?;
+    revision.saturating_add(1).write(&mut from);
+    Ok(KEPT_HEADS.range(rows, &from, &end).map(|row| Ok(row?.1)))
 }
 
 /// What a version of a data set keeps of a key.
@@ -274,62 +308,16 @@ pub fn list_objects(
         return Ok(RowPage::empty());
     };
     let seek = |from: Vec<u8>| walk(rows, dataset, &from, &end);
-    let is_shown = |row: &WalkedRow| row.head.is_some();
+    let is_shown = |row: &WalkedKey| row.head.is_some();
     let page = scope.filtered_page(
         list.limit,
-        MAX_HIDDEN_ROWS,
+        MAX_HIDDEN_KEYS,
         seek(from),
         seek,
         |row| &row.key,
         is_shown,
     )?;
     Ok(page.map(|row| (row.key, row.head.expect("other rows are hidden"))))
-}
-
-/// A row that a walk has come across.
-pub(super) struct WalkedRow {
-    pub(super) key: ObjectKey,
-    /// The object, if the version shows it.
-    pub(super) head: Option<HeadRow>,
-}
-
-/// The heads and kept heads of a range, in order of their keys.
-pub(super) fn walk<'r, R: Rows>(
-    rows: &'r R,
-    dataset: &DatasetRow,
-    from: &[u8],
-    end: &[u8],
-) -> impl Iterator<Item = Result<WalkedRow, StoreError>> + use<'r, R> {
-    let from = from.min(end);
-    let (revision, prefix) = (dataset.revision, dataset.prefix.clone());
-    let covers = move |key: &ObjectKey| {
-        let mut prefix = prefix.iter();
-        prefix.all(|prefix| key.as_str().starts_with(prefix.as_str()))
-    };
-    let mut heads = HEADS.entries_between(rows, from, end).peekable();
-    let mut kept = KEPT_HEADS.entries_between(rows, from, end).peekable();
-    std::iter::from_fn(move || {
-        let head_first = match (heads.peek(), kept.peek()) {
-            (None, None) => return None,
-            (Some(Err(_)), _) | (Some(_), None) => true,
-            (None, Some(_)) | (_, Some(Err(_))) => false,
-            (Some(Ok((head, _))), Some(Ok(((_, key, _), _)))) => head.1 <= *key,
-        };
-        let row = if head_first {
-            heads.next()?.map(|((_, key), head)| {
-                let is_shown = head.shown_since() <= revision && covers(&key);
-                let head = is_shown.then_some(head);
-                WalkedRow { key, head }
-            })
-        } else {
-            kept.next()?.map(|((_, key, until), kept)| {
-                let is_shown = kept.since <= revision && revision < until && covers(&key);
-                let head = is_shown.then_some(kept.head);
-                WalkedRow { key, head }
-            })
-        };
-        Some(row)
-    })
 }
 
 /// The bucket with the most versions and how many more it can get, once it has used three quarters of the limit.

@@ -7,6 +7,7 @@ pub mod changes;
 pub mod copies;
 pub mod copy_labels;
 pub mod copy_source;
+mod dataset_walk;
 pub mod datasets;
 pub mod deletion_plan;
 pub mod disk_classes;

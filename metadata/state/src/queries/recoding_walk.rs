@@ -7,7 +7,7 @@
 //!
 //! The order is that of [`stale_rows`](super::stale_rows), and for the same reason: rows only move ahead of the walk.
 
-use crate::queries::datasets;
+use crate::queries::dataset_walk;
 use crate::queries::versions::{self, VersionCursor};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
@@ -213,20 +213,16 @@ impl BlobPage {
         if let RecodingPosition::DatasetKey(key) = from {
             first = (dataset.source, key.clone()).bytes();
         }
-        let mut last_key = None;
-        for row in datasets::walk(rows, dataset, &first, &end) {
-            let row = row?;
-            let is_new_key = last_key.as_ref() != Some(&row.key);
-            // Rows that the version does not show must not end a page inside a key: it would begin there for ever.
-            if is_new_key && self.is_full() {
-                return Ok(Some(RecodingPosition::DatasetKey(row.key)));
+        for walked in dataset_walk::walk(rows, dataset, &first, &end) {
+            let walked = walked?;
+            if self.is_full() {
+                return Ok(Some(RecodingPosition::DatasetKey(walked.key)));
             }
-            if row.head.is_none() {
-                self.items += usize::from(is_new_key);
-            } else if !self.object(rows, row.head.as_ref())? {
-                return Ok(Some(RecodingPosition::DatasetKey(row.key)));
+            // A command stores where its page ends, so every build must count the same items.
+            self.items += usize::from(walked.is_first_row_hidden);
+            if walked.head.is_some() && !self.object(rows, walked.head.as_ref())? {
+                return Ok(Some(RecodingPosition::DatasetKey(walked.key)));
             }
-            last_key = Some(row.key);
         }
         Ok(None)
     }

@@ -162,7 +162,7 @@ pub fn find_object(
     }
     match row.kept {
         0 => Ok(None),
-        _ => find_kept_version(rows, key, id),
+        _ => find_kept_version(rows, key, id, row.born),
     }
 }
 

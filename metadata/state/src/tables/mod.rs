@@ -11,6 +11,7 @@ mod bucket_label;
 mod closings;
 mod cluster;
 mod copies;
+mod cursor;
 mod dataset;
 mod directories;
 mod disk_classes;
@@ -68,6 +69,7 @@ pub use cluster::{
     TrailAnchorRow, TrustRow, UserRow,
 };
 pub use copies::{CopyKey, CopyRow, HashedObject, RaiseRow};
+pub(crate) use cursor::TableCursor;
 pub use dataset::{DatasetRow, DescriptionRow, GuardsRow, KeptHeadRow, NamedRevisionRow};
 pub use directories::{DirectoryRow, JobLabelRow, Mapping, MappingDigest, SignOutRow};
 pub use disk_classes::{SharedBlobRow, StagedBlobRow, StagingRow};
@@ -514,9 +516,19 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         rows: &'r R,
         prefix: &[u8],
     ) -> impl Iterator<Item = Result<(Vec<u8>, V), StoreError>> + use<'r, K, V, R> {
+        self.decoded(self.scan_encoded(rows, prefix))
+    }
+
+    /// How many rows [`Table::scan`] returns. Their values are not decoded.
+    pub(crate) fn count(&self, rows: &impl Rows, prefix: &[u8]) -> Result<usize, StoreError> {
+        let mut found = self.scan_encoded(rows, prefix);
+        found.try_fold(0, |count, row| row.map(|_| count + 1))
+    }
+
+    fn scan_encoded<'r>(&self, rows: &'r impl Rows, prefix: &[u8]) -> RowIter<'r> {
         let from = [&[self.prefix], prefix].concat();
         let to = prefix_end(&from).expect("a table's byte is not FF");
-        self.decoded(rows.scan(Bound::Included(from), Bound::Excluded(to)))
+        rows.scan(Bound::Included(from), Bound::Excluded(to))
     }
 
     /// The rows from `from` to `to`, in order, with their keys less the table's byte.

@@ -75,8 +75,7 @@ pub(in crate::apply) fn name(
         let owner = source.bucket.owner;
         return Err(Refusal::BucketExists { owner }.into());
     }
-    let count = NAMED_REVISIONS.scan(txn, &name.bucket.bytes()).count();
-    if count >= MAX_DATASETS as usize {
+    if NAMED_REVISIONS.count(txn, &name.bucket.bytes())? >= MAX_DATASETS as usize {
         return Err(Refusal::TooManyDatasets.into());
     }
     let id = BucketId::new(allocate_ids(txn, NamespaceIdKind::Bucket, 1)?);
