@@ -250,6 +250,7 @@ struct Version {
     created: String,
     own_objects: u64,
     own_bytes: u64,
+    shared_objects: Option<u64>,
     shared_bytes: Option<u64>,
     /// Of a mirror's state: how many of the sender's objects it lacks, or has with an earlier content.
     #[serde(default)]

@@ -56,27 +56,18 @@ pub fn between(
         .chain(index(DEPARTURE, departures))
         .enumerate()
     {
-        let ((bucket, kind, revision), ChangeRow { key, .. }) = row?;
-        let (old, new) = (
-            find_kept_or_head(rows, earlier, &key)?,
-            find_kept_or_head(rows, later, &key)?,
-        );
-        let (position, differs) = if kind == ARRIVAL {
-            (
+        let ((_, kind, revision), ChangeRow { key, .. }) = row?;
+        let (position, difference) = match kind {
+            ARRIVAL => (
                 ChangePosition::Arrival(revision),
-                new.as_ref().is_some_and(|new| new.since == revision),
-            )
-        } else {
-            let kept = KEPT_HEADS.get(rows, &(bucket, key.clone(), revision))?;
-            let was_shown = kept
-                .zip(old.as_ref())
-                .is_some_and(|(kept, old)| kept.since == old.since);
-            (
+                arrival(rows, (earlier, later), &key, revision)?,
+            ),
+            _ => (
                 ChangePosition::Departure(revision),
-                was_shown && new.is_none(),
-            )
+                departure(rows, (earlier, later), &key, revision)?,
+            ),
         };
-        if differs && to.covers(&key) {
+        if let Some((old, new)) = difference.filter(|_| to.covers(&key)) {
             let (before, now) = if is_forward { (old, new) } else { (new, old) };
             found.push(FoundChange {
                 key,
@@ -90,6 +81,38 @@ pub fn between(
         }
     }
     Ok((found, None))
+}
+
+/// What the earlier and the later version show of a key.
+type Difference = (Option<KeptHeadRow>, Option<KeptHeadRow>);
+
+/// `None`: the later version does not show the object that has arrived at this revision.
+fn arrival(
+    rows: &impl Rows,
+    (earlier, later): (&DatasetRow, &DatasetRow),
+    key: &ObjectKey,
+    revision: u64,
+) -> Result<Option<Difference>, StoreError> {
+    let new = find_kept_or_head(rows, later, key)?;
+    if new.as_ref().is_none_or(|new| new.since != revision) {
+        return Ok(None);
+    }
+    Ok(Some((find_kept_or_head(rows, earlier, key)?, new)))
+}
+
+/// `None`: the earlier version does not show the object that has departed at this revision, or the later one has the key.
+fn departure(
+    rows: &impl Rows,
+    (earlier, later): (&DatasetRow, &DatasetRow),
+    key: &ObjectKey,
+    revision: u64,
+) -> Result<Option<Difference>, StoreError> {
+    let kept = KEPT_HEADS.get(rows, &(earlier.source, key.clone(), revision))?;
+    let old = kept.filter(|kept| kept.since <= earlier.revision && earlier.covers(key));
+    if old.is_none() || find_kept_or_head(rows, later, key)?.is_some() {
+        return Ok(None);
+    }
+    Ok(Some((old, None)))
 }
 
 /// Where a key that differs is listed.
