@@ -3,8 +3,8 @@
 use crate::Client;
 use crate::error::{BucketError, GetError, PutError};
 use messages::metadata::{
-    Bucket, BucketSetting, CreateBucket, DeleteBucket, MetadataError, SetBucketSetting,
-    SetBucketTags, SetTags, Tags,
+    Bucket, BucketSetting, CreateBucket, DeleteBucket, ListBuckets, MetadataError,
+    SetBucketSetting, SetBucketTags, SetTags, Tags,
 };
 use types::label::Label;
 use types::{BucketName, ObjectKey, Profile, RequestId, TenantId};
@@ -102,6 +102,19 @@ impl Client {
     pub async fn buckets(&self) -> Result<Vec<Bucket>, BucketError> {
         let metadata = &self.context.metadata;
         Ok(metadata.call(|| metadata.buckets()).await?)
+    }
+
+    /// A page of an owner's buckets, in the order of their names. A metadata server of an older build returns all
+    /// buckets.
+    ///
+    /// # Errors
+    /// When the metadata service does not answer.
+    pub async fn list_buckets(&self, query: ListBuckets) -> Result<Vec<Bucket>, BucketError> {
+        let metadata = &self.context.metadata;
+        match metadata.call(|| metadata.list_buckets(query.clone())).await {
+            Err(MetadataError::NoSuchCall) => self.buckets().await,
+            page => Ok(page?),
+        }
     }
 
     /// Sets all tags of an object's current version.

@@ -3,7 +3,8 @@
 use crate::Client;
 use crate::error::BucketError;
 use messages::metadata::{
-    Bucket, Dataset, DatasetDescription, DatasetIdentity, DatasetStaging, DropDataset, NameDataset,
+    Bucket, Dataset, DatasetDescription, DatasetIdentity, DatasetStaging, DropDataset,
+    MetadataError, NameDataset,
 };
 use types::{BucketId, ObjectKey};
 
@@ -119,5 +120,22 @@ impl Client {
     pub async fn datasets(&self, bucket: BucketId) -> Result<Vec<Dataset>, BucketError> {
         let metadata = &self.context.metadata;
         Ok(metadata.call(|| metadata.datasets(bucket)).await?)
+    }
+
+    /// The versions of a bucket that have these ids. A metadata server of an older build returns all versions.
+    ///
+    /// # Errors
+    /// When the metadata service does not answer.
+    pub async fn selected_datasets(
+        &self,
+        bucket: BucketId,
+        ids: &[BucketId],
+    ) -> Result<Vec<Dataset>, BucketError> {
+        let metadata = &self.context.metadata;
+        let ask = || metadata.selected_datasets(bucket, ids.to_vec());
+        match metadata.call(ask).await {
+            Err(MetadataError::NoSuchCall) => self.datasets(bucket).await,
+            found => Ok(found?),
+        }
     }
 }

@@ -8,6 +8,7 @@ mod anonymous;
 mod aws_cli;
 mod batch;
 mod bucket;
+mod bucket_pages;
 mod checksums;
 mod claims;
 mod client_defaults;

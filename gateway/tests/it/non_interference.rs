@@ -80,6 +80,7 @@ impl Observer {
             0..=2 => ask("PUT", &of_bucket),
             3 => ask("DELETE", &of_bucket),
             4 => ask("HEAD", &of_bucket),
+            5 if pick % 2 == 0 => ask("GET", "/").query("max-buckets", "1"),
             5 => ask("GET", "/"),
             6..=9 => ask("PUT", &of_object).body(body),
             10 => ask("GET", &of_object),

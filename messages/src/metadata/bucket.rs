@@ -55,6 +55,32 @@ impl Bucket {
     }
 }
 
+/// Lists the buckets of one owner. Data set versions are not among them.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListBuckets {
+    pub tenant: TenantId,
+    /// As in [`Bucket::owner`].
+    pub owner: String,
+    /// Only buckets whose label this one dominates. The others do not count towards `limit`.
+    pub label: Label,
+    /// Only names that begin with this.
+    pub prefix: String,
+    /// Only names after this.
+    pub after: Option<String>,
+    /// The most names. A name has a bucket for each of its labels.
+    pub limit: u32,
+}
+
+/// Beginnings of names are never printed, like names.
+impl fmt::Debug for ListBuckets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ListBuckets")
+            .field("tenant", &self.tenant)
+            .field("limit", &self.limit)
+            .finish_non_exhaustive()
+    }
+}
+
 /// A kind of setting that a bucket has at most one of. The gateway writes and reads its document; the metadata servers
 /// only store it, encrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

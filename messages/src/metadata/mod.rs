@@ -40,8 +40,8 @@ use types::name::{BucketName, ObjectKey};
 use types::placement::{GroupTable, TableUpdate};
 
 pub use bucket::{
-    Bucket, BucketSetting, CreateBucket, DeleteBucket, MAX_SETTING_BYTES, SetBucketSetting,
-    SetBucketTags, StoredSetting,
+    Bucket, BucketSetting, CreateBucket, DeleteBucket, ListBuckets, MAX_SETTING_BYTES,
+    SetBucketSetting, SetBucketTags, StoredSetting,
 };
 pub use changes::{
     ChangePage, ChangePosition, ChangeScope, ChangedObject, ListChanges, ObjectState,
@@ -151,6 +151,10 @@ service! {
         /// All buckets, in the order of their names.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: then covered)]
         fn buckets() -> Vec<Bucket>;
+        /// A page of an owner's buckets, in the order of their names. Servers of older builds answer
+        /// [`MetadataError::NoSuchCall`].
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: covered_label(query.label))]
+        fn list_buckets(query: ListBuckets) -> Vec<Bucket>;
 
         /// Checks whether a body fits into the quotas now, before any of it is received. `QuotaExceeded` if it does
         /// not. The commit checks again.
@@ -318,6 +322,9 @@ service! {
         /// The data set versions of a bucket, the oldest first. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: read(bucket))]
         fn datasets(bucket: BucketId) -> Vec<Dataset>;
+        /// The versions of a bucket that have these ids. Servers of older builds answer [`MetadataError::NoSuchCall`].
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn selected_datasets(bucket: BucketId, ids: Vec<BucketId>) -> Vec<Dataset>;
         /// Brings a data set version to flash, and keeps it there. `bucket` is the read-only bucket.
         #[call(Idempotent, by: Metadata | Gateway, audit: BucketCommand("brings the data set version to flash"),
                scope: write(bucket))]

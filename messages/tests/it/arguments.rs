@@ -90,6 +90,14 @@ fn metadata_calls(line: &Line) {
     send(line.bucket(name()));
     send(line.buckets_named(name()));
     send(line.buckets());
+    send(line.list_buckets(metadata::ListBuckets {
+        tenant: TenantId::new(1),
+        owner: "SRKEY".to_owned(),
+        label: super::label(),
+        prefix: "cor".to_owned(),
+        after: Some("corpus".to_owned()),
+        limit: 100,
+    }));
     send(line.feature_level());
     send(line.recode_tasks(super::recoding::request()));
     send(line.next_probe(NODE, super::checkup::report()));
@@ -146,6 +154,7 @@ fn version_calls(line: &Line) {
     send(line.raise_label(BUCKET, Label::default(), super::label()));
     send(line.release_bucket(BUCKET));
     send(line.datasets(BUCKET));
+    send(line.selected_datasets(BUCKET, vec![BucketId::new(2), BucketId::new(3)]));
     send(line.stage_dataset(BUCKET));
     send(line.unstage_dataset(BUCKET));
     send(line.dataset_staging(BUCKET));

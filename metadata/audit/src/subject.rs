@@ -228,7 +228,8 @@ mod tests {
             let subjects = CallSubject::of_call(path, name, &body).unwrap();
             let is_named =
                 |subject: &CallSubject| subject.bucket.is_some() || !subject.bucket_name.is_empty();
-            let all = path.starts_with(metadata_calls::PREFIX) && name != "buckets";
+            let all = path.starts_with(metadata_calls::PREFIX)
+                && !["buckets", "list_buckets"].contains(&name);
             assert!(
                 !all || subjects.iter().all(is_named),
                 "{path}: {subjects:?}"

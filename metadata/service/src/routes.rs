@@ -29,7 +29,7 @@ macro_rules! routes {
 
 routes! {
     metadata_calls:
-    core: Core => buckets_named, class_profiles, feature_level;
+    core: Core => buckets_named, list_buckets, class_profiles, feature_level;
     audit: Audit => bucket_report;
     keys: Keys => named_key, raise_label;
     objects: Objects => open_session, renew_session, open_lease, close_lease, issue_blobs, create_bucket,
@@ -39,7 +39,8 @@ routes! {
         delete_version, list_versions,
         set_version_tags, version_tags, object_guards, set_bucket_setting, bucket_setting, create_locked_bucket,
         set_bucket_lock, set_object_lock, delete_governed_version, set_object_acl, release_bucket, name_dataset,
-        name_described_dataset, dataset_description, drop_dataset, datasets, signed_list, list_changes;
+        name_described_dataset, dataset_description, drop_dataset, datasets, selected_datasets, signed_list,
+        list_changes;
     fleet: Fleet => group_table, table_update;
     transfers: Transfers => hold_dataset, begin_export, export_source, confirm_export, bucket_transfers, open_import,
         mirror_work, note_mirror, change_mirror, promote_mirror, demote_bucket, key_histories, exchange_letters,

@@ -51,6 +51,21 @@ def import_with_earlier_key(life: Life, bucket: Bucket) -> None:
             life.report(Promise.CLOSED, "a hidden bucket looks like a missing one", detail)
 
 
+@step("protection", 1, Life.working)
+def list_buckets_in_pages(life: Life, name: str) -> None:
+    paged: list[str] = []
+    token: dict[str, str] = {}
+    while True:
+        page = ask(life, name, "list_buckets", MaxBuckets=1, **token)
+        paged += [it["Name"] for it in page["Buckets"]]
+        if "ContinuationToken" not in page:
+            break
+        token = {"ContinuationToken": page["ContinuationToken"]}
+    whole = [it["Name"] for it in ask(life, name, "list_buckets")["Buckets"]]
+    if paged != whole:
+        life.report(Promise.TRUE, "pages have each bucket once", f"{paged}, but all are {whole}")
+
+
 def with_named_key(life: Life) -> list[str]:
     return [name for name in life.working() if life.halls[name].named_key_works]
 

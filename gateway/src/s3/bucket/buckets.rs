@@ -12,12 +12,11 @@ use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::response::{self, Response, WithHeaders, no_content, ok};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use messages::metadata::Bucket;
 use s3s::S3Result;
 use s3s::dto::{BucketLocationConstraint, GetBucketLocationOutput, ListBucketsOutput};
 
 /// Buckets on a page, unless the client asks for fewer.
-const MAX_PAGE_BUCKETS: usize = 10_000;
+const MAX_PAGE_BUCKETS: u32 = 10_000;
 
 pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     let (request, gate) = (&call.request, &call.gate);
@@ -26,18 +25,26 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
         .await?;
     let (region, prefix) = (gate.region(), request.parameter("prefix")?);
     let is_elsewhere = |asked| !is_here(region, gate.configured_region().is_some(), asked);
-    let own = match request
+    let limit = page_limit(request.parsed_parameter("max-buckets")?)?;
+    let token = request.parameter("continuation-token")?;
+    let after = token.map(name_in_token).transpose()?;
+    let is_empty = request
         .parameter("bucket-region")?
-        .is_some_and(is_elsewhere)
-    {
+        .is_some_and(is_elsewhere);
+    let mut page = match is_empty {
         true => Vec::new(),
-        false => permit.own_buckets().await?,
+        // One more bucket shows whether another page follows.
+        false => {
+            let prefix = prefix.unwrap_or_default();
+            permit
+                .own_buckets(prefix, after.as_deref(), limit + 1)
+                .await?
+        }
     };
-    let (token, max_buckets) = (
-        request.parameter("continuation-token")?,
-        request.parsed_parameter("max-buckets")?,
-    );
-    let (page, next) = page(own, prefix.unwrap_or_default(), token, max_buckets)?;
+    let is_truncated = page.len() > limit as usize;
+    page.truncate(limit as usize);
+    let last = page.last().filter(|_| is_truncated);
+    let next = last.map(|last| URL_SAFE_NO_PAD.encode(last.name.as_str()));
     let buckets = page.into_iter().map(|bucket| s3s::dto::Bucket {
         name: Some(bucket.name.into()),
         creation_date: Some(timestamp(bucket.created)),
@@ -51,45 +58,31 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     })
 }
 
-/// A page of `buckets`, which are sorted by name: those that begin with `prefix`, after the entry in `token`. Also
-/// returns the token for the next page.
-fn page(
-    mut buckets: Vec<Bucket>,
-    prefix: &str,
-    token: Option<&str>,
-    max_buckets: Option<i32>,
-) -> S3Result<(Vec<Bucket>, Option<String>)> {
-    let limit = match max_buckets {
-        None => MAX_PAGE_BUCKETS,
-        Some(requested) => usize::try_from(requested)
-            .ok()
-            .filter(|limit| (1..=MAX_PAGE_BUCKETS).contains(limit))
-            .ok_or_else(|| {
-                invalid_argument(
-                    "max-buckets",
-                    "Argument max-buckets must be an integer between 1 and 10000.",
-                )
-            })?,
+fn page_limit(max_buckets: Option<i32>) -> S3Result<u32> {
+    let Some(requested) = max_buckets else {
+        return Ok(MAX_PAGE_BUCKETS);
     };
-    let after = token.map(|token| URL_SAFE_NO_PAD.decode(token));
-    let after = after.transpose().map_err(|_| {
-        invalid_argument(
-            "continuation-token",
-            "The continuation token provided is incorrect.",
-        )
-    })?;
-    buckets.retain(|bucket| {
-        let name = bucket.name.as_str();
-        name.starts_with(prefix)
-            && after
-                .as_ref()
-                .is_none_or(|after| name.as_bytes() > after.as_slice())
-    });
-    let more = buckets.len() > limit;
-    buckets.truncate(limit);
-    let last = buckets.last().filter(|_| more);
-    let next = last.map(|last| URL_SAFE_NO_PAD.encode(last.name.as_str()));
-    Ok((buckets, next))
+    u32::try_from(requested)
+        .ok()
+        .filter(|limit| (1..=MAX_PAGE_BUCKETS).contains(limit))
+        .ok_or_else(|| {
+            invalid_argument(
+                "max-buckets",
+                "Argument max-buckets must be an integer between 1 and 10000.",
+            )
+        })
+}
+
+/// The last name of the page before.
+fn name_in_token(token: &str) -> S3Result<String> {
+    let name = URL_SAFE_NO_PAD.decode(token).ok();
+    name.and_then(|name| String::from_utf8(name).ok())
+        .ok_or_else(|| {
+            invalid_argument(
+                "continuation-token",
+                "The continuation token provided is incorrect.",
+            )
+        })
 }
 
 pub(crate) async fn head(call: &Call) -> S3Result<Response> {
@@ -124,59 +117,4 @@ pub(crate) async fn release(call: &Call) -> S3Result<Response> {
         .await?;
     permit.release().await.map_err(ToS3::to_s3)?;
     Ok(no_content())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::s3::protocol::request::bucket_name;
-    use messages::metadata::WallTime;
-    use types::profile::DiskClass;
-    use types::{BucketId, Label, Profile, TenantId};
-
-    fn buckets(names: &[&str]) -> Vec<Bucket> {
-        let bucket = |(id, name): (u64, &&str)| Bucket {
-            id: BucketId::new(id),
-            tenant: TenantId::new(1),
-            owner: "o".into(),
-            name: bucket_name((*name).to_owned()).expect("a name"),
-            label: Label::default(),
-            profile: Profile::new(4, 2, DiskClass::Flash).expect("a profile"),
-            created: WallTime(0),
-            versioning: Default::default(),
-            settings: Vec::new(),
-            lock: None,
-            dataset: None,
-            owner_only: false,
-            has_marks: false,
-        };
-        (1..).zip(names).map(bucket).collect()
-    }
-
-    /// Every bucket is on exactly one page.
-    /// Method: read all pages, for each page size, with and without a prefix.
-    #[test]
-    fn pages_cover_all_buckets_once() {
-        let names = ["aab", "aac", "bbb", "bbc", "bbd"];
-        for prefix in ["", "bb", "x"] {
-            for size in 1..=6 {
-                let mut seen = Vec::new();
-                let mut token: Option<String> = None;
-                loop {
-                    let all = buckets(&names);
-                    let (found, next) =
-                        page(all, prefix, token.as_deref(), Some(size)).expect("valid");
-                    seen.extend(found.into_iter().map(|b| b.name.as_str().to_owned()));
-                    token = next;
-                    if token.is_none() {
-                        break;
-                    }
-                }
-                let expected: Vec<_> = names.iter().filter(|n| n.starts_with(prefix)).collect();
-                assert_eq!(seen.iter().collect::<Vec<_>>(), expected);
-            }
-        }
-        assert!(page(buckets(&names), "", None, Some(0)).is_err());
-        assert!(page(buckets(&names), "", Some("?"), None).is_err());
-    }
 }

@@ -187,7 +187,7 @@ pub(super) async fn is_indexed(
     let versions = call
         .permit(access)
         .await?
-        .datasets()
+        .selected_datasets(&[from.bucket().id, to.bucket().id])
         .await
         .map_err(ToS3::to_s3)?;
     let prefix = |of: &Permit<Listing>| {

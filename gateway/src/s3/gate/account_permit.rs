@@ -8,7 +8,7 @@ use crate::auth::action::CREATE_BUCKET;
 use crate::auth::caller::Caller;
 use crate::s3::protocol::error::ToS3;
 use client::{BucketError, NewBucket};
-use messages::metadata::Bucket;
+use messages::metadata::{Bucket, ListBuckets};
 use s3s::S3Result;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,21 +31,35 @@ impl AccountPermit {
         }
     }
 
-    /// The caller's buckets, by name. Of several with one name, the one is shown that a request would reach.
-    pub(crate) async fn own_buckets(&self) -> S3Result<Vec<Bucket>> {
+    /// The caller's first `limit` buckets whose names begin with `prefix` and come after `after`, by name. Of several
+    /// with one name, the one is shown that a request would reach.
+    pub(crate) async fn own_buckets(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+        limit: u32,
+    ) -> S3Result<Vec<Bucket>> {
+        let query = ListBuckets {
+            tenant: self.caller.tenant(),
+            owner: self.caller.id().to_owned(),
+            label: self.caller.label().clone(),
+            prefix: prefix.to_owned(),
+            after: after.map(str::to_owned),
+            limit,
+        };
+        let listed = self.asker.scope(self.asker.client().list_buckets(query));
+        let mut listed = listed.await.map_err(ToS3::to_s3)?;
+        // A metadata server of an older build returns all buckets.
+        listed.retain(|it| it.name.as_str().starts_with(prefix) && Some(it.name.as_str()) > after);
         let mut named = BTreeMap::<_, Vec<_>>::new();
-        for bucket in self
-            .asker
-            .scope(self.asker.client().buckets())
-            .await
-            .map_err(ToS3::to_s3)?
-        {
+        for bucket in listed {
             named.entry(bucket.name.clone()).or_default().push(bucket);
         }
         let selected = named
             .into_values()
             .filter_map(|named| self.caller.select_bucket(named));
-        Ok(selected.filter(|bucket| self.caller.owns(bucket)).collect())
+        let own = selected.filter(|bucket| self.caller.owns(bucket));
+        Ok(own.take(limit as usize).collect())
     }
 
     /// Creates the bucket at the caller's label. The permit that it returns is for the bucket's first settings.

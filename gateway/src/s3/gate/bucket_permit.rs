@@ -17,7 +17,7 @@ use messages::metadata::{
 use messages::resolution::{ListableBucket, ResolveStep, ResolvedPage};
 use messages::trail::{AuditFilter, BucketReport, BucketReportPage};
 use s3s::{S3ErrorCode, S3Result};
-use types::{Label, LabelCatalogue, ObjectKey, VersionId};
+use types::{BucketId, Label, LabelCatalogue, ObjectKey, VersionId};
 
 impl Permit<Whole> {
     /// Deletes the bucket, or the data set version.
@@ -189,6 +189,15 @@ impl Permit<Whole> {
 
     pub(crate) async fn datasets(&self) -> Result<Vec<Dataset>, BucketError> {
         self.read(|client, bucket| client.datasets(bucket.id)).await
+    }
+
+    /// At least the versions with these ids, as far as they exist.
+    pub(crate) async fn selected_datasets(
+        &self,
+        ids: &[BucketId],
+    ) -> Result<Vec<Dataset>, BucketError> {
+        self.read(|client, bucket| client.selected_datasets(bucket.id, ids))
+            .await
     }
 
     /// Brings a version of this bucket to flash, or lets it go back.

@@ -6,7 +6,7 @@ use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
 use metadata_state::queries::listing::RowPage;
-use metadata_state::queries::transfers::versions_of_bucket;
+use metadata_state::queries::transfers::{live_dataset, versions_of_bucket};
 use metadata_state::queries::{datasets, object_list};
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
@@ -62,6 +62,21 @@ impl Objects {
                 Ok(versions.map(|(id, row)| row.shown(id)).collect())
             })
             .await
+    }
+
+    pub(crate) async fn selected_datasets(
+        &self,
+        bucket: BucketId,
+        ids: Vec<BucketId>,
+    ) -> Result<Vec<Dataset>, MetadataError> {
+        let read = move |store: &Store| {
+            let mut found = Vec::new();
+            for id in ids {
+                found.extend(live_dataset(store, bucket, id)?.map(|row| row.shown(id)));
+            }
+            Ok(found)
+        };
+        self.core.read(read).await
     }
 
     /// A page of a bucket, or of a data set version. Returns the bucket that stores the objects as well.

@@ -8,7 +8,7 @@ use messages::metadata::{
 };
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::BucketKey;
-use metadata_state::queries::buckets::buckets_named;
+use metadata_state::queries::buckets::all_buckets;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::FoundManifestRow;
 use metadata_state::queries::object_list::MAX_ENTRIES;
@@ -365,11 +365,7 @@ impl Objects {
     }
 
     pub(crate) async fn buckets(&self) -> Result<Vec<Bucket>, MetadataError> {
-        let all = self.core.read(|store| buckets_named(store, &[])).await;
-        all.map(|mut all| {
-            all.retain(|bucket| bucket.dataset.is_none());
-            all
-        })
+        self.core.read(all_buckets).await
     }
 }
 

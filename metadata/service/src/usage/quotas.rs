@@ -14,12 +14,12 @@ use messages::usage::{
 use metadata_core::errors::unexpected_reply;
 use metadata_state::apply;
 use metadata_state::command::{Command, NamespaceCommand};
-use metadata_state::queries::buckets::buckets_named;
+use metadata_state::queries::buckets::{all_buckets, buckets_named};
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKET_USAGE, BUCKETS, LIFECYCLES, TENANT_USAGE, TableKey, TenantUsageRow, USAGE_COUNT, USERS,
+    BUCKET_USAGE, BUCKETS, LIFECYCLES, TENANT_USAGE, TenantUsageRow, USAGE_COUNT, USERS,
     UsageCountRow,
 };
 use std::collections::BTreeMap;
@@ -31,9 +31,8 @@ impl Usage {
         &self,
         name: Option<BucketName>,
     ) -> Result<Vec<BucketUsage>, MetadataError> {
-        let prefix = name.map(|name| name.bytes()).unwrap_or_default();
         self.core
-            .read(move |store| bucket_usages(store, &prefix))
+            .read(move |store| bucket_usages(store, name.as_ref()))
             .await
     }
 
@@ -85,10 +84,15 @@ impl Usage {
     }
 }
 
-fn bucket_usages(store: &Store, prefix: &[u8]) -> Result<Vec<BucketUsage>, StoreError> {
+fn bucket_usages(store: &Store, name: Option<&BucketName>) -> Result<Vec<BucketUsage>, StoreError> {
+    let buckets = match name {
+        Some(name) => buckets_named(store, name)?,
+        None => all_buckets(store)?,
+    };
     // What versions of data sets keep counts with their buckets.
-    let buckets = buckets_named(store, prefix)?.into_iter();
-    let buckets = buckets.filter(|bucket| bucket.dataset.is_none());
+    let buckets = buckets
+        .into_iter()
+        .filter(|bucket| bucket.dataset.is_none());
     buckets.map(|bucket| bucket_usage(store, bucket)).collect()
 }
 

@@ -8,6 +8,7 @@ mod audit_trails;
 mod batches;
 mod bootstrap;
 mod bucket_keys;
+mod bucket_pages;
 mod certificates;
 mod closings;
 mod cluster_settings;

@@ -3,17 +3,29 @@
 use crate::queries::datasets::shown_bucket;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
-use crate::tables::{BUCKET_NAMES, TableKey};
+use crate::tables::{BUCKET_NAMES, BUCKETS, TableKey};
 use messages::metadata::{Bucket, BucketFence};
 use types::id::BucketId;
+use types::name::BucketName;
 
-/// The buckets whose name rows begin with `prefix`, in order of name.
+/// All buckets, in order of name. Data set versions are not among them, and are not read.
 ///
 /// # Errors
 /// When the store is broken.
-pub fn buckets_named(rows: &impl Rows, prefix: &[u8]) -> Result<Vec<Bucket>, StoreError> {
+pub fn all_buckets(rows: &impl Rows) -> Result<Vec<Bucket>, StoreError> {
+    let buckets = BUCKETS.scan(rows, &[]).map(|row| Ok(row?.1.bucket));
+    let mut buckets = buckets.collect::<Result<Vec<Bucket>, StoreError>>()?;
+    buckets.sort_by_cached_key(|bucket| (bucket.name.clone(), bucket.label.digest()));
+    Ok(buckets)
+}
+
+/// The buckets or data set versions with a name: at most one for each label.
+///
+/// # Errors
+/// When the store is broken.
+pub fn buckets_named(rows: &impl Rows, name: &BucketName) -> Result<Vec<Bucket>, StoreError> {
     let mut buckets = Vec::new();
-    for row in BUCKET_NAMES.scan(rows, prefix) {
+    for row in BUCKET_NAMES.scan(rows, &name.bytes()) {
         let (_, id) = row?;
         let bucket = shown_bucket(rows, id)?.ok_or(StoreError::Damaged)?;
         buckets.push(bucket);
@@ -34,7 +46,7 @@ pub fn is_outdated(
         return Ok(false);
     };
     match shown_bucket(rows, bucket)? {
-        Some(bucket) => Ok(!fence.holds(&buckets_named(rows, &bucket.name.bytes())?)),
+        Some(bucket) => Ok(!fence.holds(&buckets_named(rows, &bucket.name)?)),
         None => Ok(true),
     }
 }

@@ -1,4 +1,4 @@
-//! What a server keeps in memory of buckets: rows, names with labels, and open keys.
+//! What a server keeps in memory of buckets: rows, names with labels, open keys, and an index by owner.
 //!
 //! What always holds: the cache agrees with the rows that this server has applied. It is filled between two batches, and
 //! the store tells it of each batch before anybody can read that batch. So it needs no clock, and no word from the
@@ -7,15 +7,16 @@
 //! A server may not have applied everything when a call asks the cache. The call's own read catches up, and
 //! [`BucketCache::relabellings`] then shows whether a label from the cache may have been outdated.
 
+use super::bucket_index::BucketIndex;
 use crate::errors::{missing_key, report_damaged};
 use crate::keyring::{BucketKey, Keyring};
 use crate::server::Core;
-use messages::metadata::{Bucket, DatasetIdentity, MetadataError};
+use messages::metadata::{Bucket, DatasetIdentity, ListBuckets, MetadataError};
 use metadata_state::feature_level;
 use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::store::{RowChange, RowObserver, Store};
-use metadata_state::tables::{BUCKETS, BucketRow, DATASETS, KEKS, ReadKey, TableKey};
+use metadata_state::tables::{BUCKETS, BucketRow, DATASETS, KEKS, ReadKey};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,6 +30,7 @@ const MAX_NAMES: usize = 10_000;
 pub struct BucketCache {
     rows: Mutex<HashMap<BucketId, Arc<BucketRow>>>,
     names: Mutex<HashMap<BucketId, Arc<NamedBucket>>>,
+    index: Mutex<BucketIndex>,
     keys: Arc<Keyring>,
     relabellings: AtomicU64,
     following: Once,
@@ -60,6 +62,7 @@ impl BucketCache {
         Self {
             rows: Mutex::default(),
             names: Mutex::default(),
+            index: Mutex::default(),
             keys,
             relabellings: AtomicU64::new(0),
             following: Once::new(),
@@ -81,6 +84,7 @@ impl BucketCache {
 
     fn bucket_changed(&self, id: BucketId, change: &RowChange) {
         self.rows.lock().remove(&id);
+        self.index.lock().follow(id, change);
         let Some(old) = &change.old else { return };
         let label = |row: &[u8]| {
             codec::decode(row)
@@ -122,6 +126,7 @@ impl RowObserver for BucketCache {
     fn rows_replaced(&self) {
         self.rows.lock().clear();
         self.names.lock().clear();
+        *self.index.lock() = BucketIndex::default();
         self.keys.forget_all();
         self.relabellings.fetch_add(1, Ordering::SeqCst);
     }
@@ -191,7 +196,22 @@ impl Core {
     }
 
     pub async fn buckets_named(&self, name: BucketName) -> Result<Vec<Bucket>, MetadataError> {
-        self.read_few(move |store| buckets_named(store, &name.bytes()))
+        self.read_few(move |store| buckets_named(store, &name))
             .await
+    }
+
+    /// A page of an owner's buckets. Linearizable.
+    pub async fn list_buckets(&self, query: ListBuckets) -> Result<Vec<Bucket>, MetadataError> {
+        loop {
+            let (cache, query) = (Arc::clone(&self.buckets), query.clone());
+            let read = move |store: &Store| {
+                let mut index = cache.index.lock();
+                index.fill(store)?;
+                Ok(index.page(&query))
+            };
+            if let Some(page) = self.read_to_keep(read).await? {
+                return Ok(page.into_iter().map(Arc::unwrap_or_clone).collect());
+            }
+        }
     }
 }

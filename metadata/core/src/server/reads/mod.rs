@@ -8,6 +8,7 @@
 //! So a read that waits for a disk, or scans many rows, holds up neither the runtime nor a commit nor another read.
 
 mod bucket_cache;
+mod bucket_index;
 mod disk_waits;
 mod load;
 

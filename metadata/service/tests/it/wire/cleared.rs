@@ -11,9 +11,9 @@ use messages::calls::RemoteServices;
 use messages::labels::{Relabel, Relabelled};
 use messages::metadata::{
     AbortUpload, Bucket, BucketSetting, CopyObject, CopySource, DeleteBucket, DeleteObject,
-    ListChanges, ListObjects, ListParts, ListUploads, ListVersions, Lookup, LookupRange,
-    MetadataError, MirrorChange, MirrorStage, Session, SetBucketSetting, SetBucketTags, SetTags,
-    SetVersioning, Tags, Versioning, WantedExport, WriteCondition,
+    ListBuckets, ListChanges, ListObjects, ListParts, ListUploads, ListVersions, Lookup,
+    LookupRange, MetadataError, MirrorChange, MirrorStage, Session, SetBucketSetting,
+    SetBucketTags, SetTags, SetVersioning, Tags, Versioning, WantedExport, WriteCondition,
 };
 use messages::resolution::{Purpose, ResolveStep};
 use messages::usage::{QuotaChange, QuotaCheck, QuotaHolder};
@@ -241,6 +241,7 @@ async fn all_about(
         told(remote.object_guards(bucket, key.clone(), None).await),
         told(remote.set_versioning(set_versioning).await),
         told(remote.release_bucket(bucket).await),
+        told(remote.selected_datasets(bucket, vec![bucket]).await),
         told(remote.stage_dataset(bucket).await),
         told(remote.unstage_dataset(bucket).await),
         told(remote.dataset_staging(bucket).await),
@@ -329,6 +330,16 @@ fn above_its_label_a_gateway_is_told_nothing() {
         named.sort_by_key(|bucket| bucket.id);
         assert_eq!(named, seen);
         assert_eq!(bound.buckets().await.unwrap().len(), 2);
+        let page_at = |at| ListBuckets {
+            tenant: TENANT,
+            owner: own.owner.clone(),
+            label: level(at),
+            prefix: String::new(),
+            after: None,
+            limit: 10,
+        };
+        assert_eq!(bound.list_buckets(page_at(1)).await, bound.buckets().await);
+        assert!(bound.list_buckets(page_at(2)).await.is_err());
         assert!(seen.contains(&bound.bucket(own.name.clone()).await.unwrap()));
         assert_eq!(bound.bucket_usages(None).await.unwrap().len(), 2);
 

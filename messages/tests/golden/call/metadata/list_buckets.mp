@@ -1,0 +1,1 @@
+¥query†¦tenant¥owner¥SRKEY¥labelƒ¥level¬compartments’	­releasability‘Í¦prefix£cor¥after¦corpus¥limitd
