@@ -531,8 +531,8 @@ async fn a_kept_checkpoint_finds_a_rewritten_trail() {
 
 /// Whoever owns a server's disk and the data disks cannot change its trail, remove a part of it, or cut it off unnoticed.
 /// An incremental verification does not read the first file again.
-/// Method: change and remove all replicas of the first file, and put them back each time. Then stop the server, and
-/// remove its last file.
+/// Method: the disks get the first file's records twice, as pieces and as the finished file. Remove the pieces, change
+/// all replicas of the file, and put them back. Then stop the server, and remove its last file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tampering_with_the_trail_is_found() {
     let mut cluster = Joined::start_on("joined-audit-tamper", AUDITED, 1, 1, 1).unwrap();
@@ -547,6 +547,7 @@ async fn tampering_with_the_trail_is_found() {
             files.sort();
             files
         };
+        on_disks::await_copy(&cluster);
         // The next run begins another file. The stop has noted the end of this one in the log.
         for _ in 0..2 {
             cluster.metadata[0].1.stop().unwrap();
@@ -584,6 +585,13 @@ async fn tampering_with_the_trail_is_found() {
         );
         let mut changed = whole.clone();
         changed[4096 + 100] ^= 1;
+        // The pieces of an earlier run stay for a minute, and are a second copy of its records.
+        let mut pieces = on_disks::parts(&cluster, 0..2);
+        pieces.retain(|(name, _)| name.file.starts_with("server-1/tail-00000001-"));
+        for (_, path) in pieces {
+            // The server may have removed it just now.
+            drop(fs::remove_file(path));
+        }
         write(&changed);
         let (code, text) = verify(&cluster);
         assert_eq!(code, Some(1), "{text}");

@@ -58,7 +58,7 @@ pub(super) fn parts(
 }
 
 /// Waits until the disks have every record that the only metadata server has now.
-fn await_copy(cluster: &Joined) {
+pub(super) fn await_copy(cluster: &Joined) {
     let verified = cluster.command(&["audit", "verify", "--json"]).unwrap();
     let verified: Value = serde_json::from_slice(&verified.stdout).unwrap();
     let end = |(name, _): (TrailPartName, _)| {
