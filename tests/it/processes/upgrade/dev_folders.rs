@@ -4,7 +4,7 @@ use crate::accounts::{done, make_key};
 use crate::processes::{SOON, client, content};
 use crate::scheme::Scheme;
 use crate::support::{self, MIB, make_bucket};
-use crate::survive::{ids, whole};
+use crate::survive::{ids, until, whole};
 use std::fs;
 use strongroom_tests::{Cluster, Processes, Shape, place, wait_until};
 
@@ -49,6 +49,11 @@ async fn a_folder_with_disks_opens() {
                 read.unwrap();
             }
             make_bucket(&support::client(&cluster), backup).await;
+            // A start waits only for a quorum, and the status is not good while the third server catches up.
+            until("the status is good", || {
+                cluster.run(&["status"]).unwrap().status.success()
+            })
+            .await;
             assert!(done(&cluster, &["status"]).contains("6 of 6 serving"));
             done(&cluster, &["metadata", "transfer", servers]);
             done(&cluster, &["metadata", "backup", backup]);
