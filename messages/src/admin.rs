@@ -48,6 +48,9 @@ pub struct MetadataMember {
     pub leader: bool,
     /// How many log entries it does not have yet.
     pub behind: u64,
+    /// Whether it makes progress with a snapshot or with a long backlog of entries. It may be silent meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub catching_up: bool,
     /// Milliseconds since it last answered the leader. `None` if it has not answered since the leader was elected.
     pub silent_ms: Option<u64>,
     /// Whether its disk is almost full. It then accepts no proposals, and leads only if all others are full as well.

@@ -66,6 +66,7 @@ fn messages_stay_the_same() {
         reader: false,
         leader: false,
         behind: 12,
+        catching_up: false,
         silent_ms: Some(80),
         full: false,
         clock_ahead_ms: 0,

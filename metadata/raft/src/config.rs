@@ -66,8 +66,6 @@ impl NodeConfig {
             election_timeout_min: millis(self.election / 3),
             election_timeout_max: millis(self.election),
             max_payload_entries: MAX_PAYLOAD_ENTRIES,
-            // Installing a snapshot takes as long as the state is large.
-            install_snapshot_timeout: 600_000,
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.keep_entries,
             enable_pre_vote: Some(true),

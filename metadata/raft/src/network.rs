@@ -1,11 +1,12 @@
 //! Calls between the servers' Raft: function calls in one process, or calls over the network.
 //!
 //! ```text
-//! network/in_process.rs    by server id, within one process
-//! network/wire_client.rs   HTTP/2 over mutual TLS, the calling end
-//! network/wire_server.rs   the answering end
-//! network/pacing.rs        which messages over the network wait, so that there are fewer
-//! network/message.rs       the messages and their encoding
+//! network/in_process.rs       by server id, within one process
+//! network/wire_client.rs      HTTP/2 over mutual TLS, the calling end
+//! network/wire_server.rs      the answering end
+//! network/pacing.rs           which messages over the network wait, so that there are fewer
+//! network/snapshot_watch.rs   gives up a snapshot whose receiver makes no progress
+//! network/message.rs          the messages and their encoding
 //! ```
 //!
 //! Either way the receiver verifies a snapshot from its own disk before its Raft sees it, since an error during the
@@ -14,6 +15,7 @@
 mod in_process;
 mod message;
 mod pacing;
+mod snapshot_watch;
 mod wire_client;
 mod wire_server;
 
@@ -49,6 +51,7 @@ use wire_client::{WireLink, WireNetwork};
 
 pub use in_process::MessageFaults;
 pub(crate) use message::{LogRestart, LostData, ServerCondition};
+pub(crate) use snapshot_watch::STALLS_AFTER;
 pub use wire_server::RaftCallHandler;
 
 /// Why a server cannot say which entry rows must have reached: it does not lead, or has no quorum.
@@ -103,6 +106,7 @@ impl LocalRaft {
             anew: None,
             row_cache: self.audits.store.cache_state(),
             standing: Some(self.standing.standing()),
+            snapshot_steps: self.snapshots.rows.steps(),
         }
     }
 
@@ -378,11 +382,10 @@ impl PeerLink {
         &self,
         file: &SnapshotFile,
         anew: Option<LogRestart>,
-        limit: Duration,
     ) -> Result<(), String> {
         match self {
             Self::Process(_) => Err("servers in one process do not restore each other".to_owned()),
-            Self::Wire(link) => link.restore(file, anew, limit).await,
+            Self::Wire(link) => link.restore(file, anew).await,
         }
     }
 }

@@ -5,6 +5,7 @@
 //! the receiver's.
 
 use super::message::{AuditVerdict, DigestQuery};
+use super::snapshot_watch::{NO_TIMEOUT, until_stalled};
 use super::{AppendOutcome, LocalRaft, PeerQueries, ServerCondition, read_index};
 use crate::state_machine::OpenraftSnapshot;
 use crate::state_machine::audit_records::AuditDigest;
@@ -104,14 +105,13 @@ impl InProcessLink {
         vote: Vote,
         snapshot: OpenraftSnapshot,
         receiver: &SnapshotStore,
-        option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let received = receiver.receive(&snapshot.snapshot).await;
         let received = OpenraftSnapshot {
             meta: snapshot.meta,
             snapshot: received.map_err(|error| NetworkError::new(&error))?,
         };
-        let answer = self.call(option.soft_ttl(), |peer| async move {
+        let answer = self.call(NO_TIMEOUT, |peer| async move {
             peer.raft.install_full_snapshot(vote, received).await
         });
         answer.await.map_err(StreamingError::from)
@@ -237,12 +237,13 @@ impl RaftNetworkV2<TypeConfig> for InProcessLink {
         vote: Vote,
         snapshot: OpenraftSnapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let receiver = self.process.find(self.from, self.to)?.snapshots;
-        let sent = self.send(vote, snapshot, &receiver, option);
+        let sent = self.send(vote, snapshot, &receiver);
+        let sent = until_stalled(sent, |limit| self.condition(limit));
         let answer = tokio::select! {
-            answer = sent => answer,
+            answer = sent => answer.unwrap_or_else(|stalled| Err(stalled.into())),
             closed = cancel => Err(closed.into()),
         };
         // A file that was not installed is dropped by now.

@@ -323,6 +323,9 @@ pub(crate) struct ServerCondition {
     /// `None` from earlier builds, and while it waits for what it has lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) standing: Option<Standing>,
+    /// Rises while it receives, verifies or loads another server's snapshot.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub(crate) snapshot_steps: u64,
 }
 
 impl ServerCondition {
@@ -516,6 +519,7 @@ mod tests {
             anew: None,
             row_cache: None,
             standing: None,
+            snapshot_steps: 0,
         };
         golden("condition", &well);
         golden(

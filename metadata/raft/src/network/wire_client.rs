@@ -8,6 +8,7 @@ use super::message::{
     TransferResult, VERDICT_PATH, VOTE_PATH, VoteCall, VoteResult,
 };
 use super::pacing::{Pacing, Traffic, is_full};
+use super::snapshot_watch::until_stalled;
 use super::{AppendAnswers, AppendOutcome, LocalRaft, PeerQueries, RaftCallHandler};
 use crate::reversion::Acknowledgements;
 use crate::state_machine::OpenraftSnapshot;
@@ -322,11 +323,11 @@ impl RaftNetworkV2<TypeConfig> for WireLink {
         vote: Vote,
         snapshot: OpenraftSnapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let sent = self.send_snapshot(vote, &snapshot.snapshot, option.soft_ttl());
+        let sent = self.send_snapshot(vote, &snapshot.snapshot);
         tokio::select! {
-            answer = sent => answer,
+            answer = until_stalled(sent, |limit| self.condition(limit)) => answer?,
             closed = cancel => Err(closed.into()),
         }
     }

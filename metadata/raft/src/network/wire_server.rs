@@ -295,6 +295,7 @@ impl PendingRestore {
                     anew,
                     row_cache: None,
                     standing: None,
+                    snapshot_steps: self.snapshots.rows.steps(),
                 })
             }
             RESTORE_PATH => {

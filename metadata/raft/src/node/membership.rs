@@ -69,6 +69,7 @@ impl RaftNode {
                 reader: !voters.contains(&id) && self.is_reader(id).unwrap_or(false),
                 leader: metrics.current_leader == Some(id),
                 behind: if own { 0 } else { entries_behind(&metrics, id) },
+                catching_up: self.peers.is_catching_up(id),
                 silent_ms: if own {
                     Some(0)
                 } else {

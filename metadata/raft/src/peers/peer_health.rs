@@ -5,6 +5,7 @@
 //! unfit          the leader hands over to a voter that is fit (`fitness.rs`)
 //! resting        this server stands for election only if its log stands still (`fitness/own_standing.rs`)
 //! no room        on most voters' disks --> this server refuses proposals, before logs grow that nobody can commit
+//! far behind     --> the leader notes its progress (`catch_up.rs`), and keeps the layers that it needs next
 //! lost state     --> the leader sends its snapshot
 //! lost log       --> the leader makes a new snapshot, and sends it with its vote
 //! no leader      for ten seconds --> a server asks the others anyway, and logs why they do not answer
@@ -15,6 +16,7 @@
 use crate::fitness::own_standing::OwnStanding;
 use crate::fitness::{PeerHealth, UnfitReason, VoterHealth, close};
 use crate::network::{LogRestart, LostData, PeerLink, PeerLinks, ServerCondition, read_index};
+use crate::peers::catch_up::{CatchUp, Position};
 use crate::peers::members::{best_successor, current_members};
 use crate::state_machine::RaftHandle;
 use crate::state_machine::snapshot_schedule::take_snapshot;
@@ -38,7 +40,7 @@ use types::background::essential;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a server may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long it may take to make and send a snapshot.
+/// How long it may take to make a snapshot. The next attempt goes on waiting for it.
 const RESTORED_WITHIN: Duration = Duration::from_secs(600);
 /// A leader adds an entry every second. A log that has not grown for this long has none that works.
 const STANDS_STILL_AFTER: Duration = Duration::from_secs(4);
@@ -49,6 +51,8 @@ const TOLD_AGAIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_secs(5);
 
 type OpenraftState = openraft::RaftState<TypeConfig>;
+/// A server with its condition, and how many milliseconds its clock is ahead. Or with why it does not answer.
+type PeerAnswer = (u64, Result<(ServerCondition, i64), String>);
 
 pub(crate) struct PeerMonitor {
     id: u64,
@@ -61,6 +65,8 @@ pub(crate) struct PeerMonitor {
     /// The servers that have answered, including this one, and when they were asked.
     known: Mutex<(BTreeMap<u64, PeerHealth>, Instant)>,
     most_are_full: AtomicBool,
+    /// Of each member that has answered, while this server leads.
+    catch_ups: Mutex<BTreeMap<u64, CatchUp>>,
     /// The servers that were sent what they had lost, until the log of events has taken them.
     restored: Mutex<BTreeSet<u64>>,
 }
@@ -85,6 +91,7 @@ impl PeerMonitor {
             own,
             known: Mutex::new((BTreeMap::new(), Instant::now())),
             most_are_full: AtomicBool::new(false),
+            catch_ups: Mutex::default(),
             restored: Mutex::default(),
         }
     }
@@ -106,6 +113,12 @@ impl PeerMonitor {
     /// Whether this leader knows that most disks are almost full.
     pub(crate) fn most_are_full(&self) -> bool {
         self.most_are_full.load(Ordering::Relaxed)
+    }
+
+    /// Whether a member has answered this leader's last question, and makes progress with what it lacks.
+    pub(crate) fn is_catching_up(&self, id: u64) -> bool {
+        let answers = self.held().0.contains_key(&id);
+        answers && (self.catch_ups.lock().get(&id)).is_some_and(CatchUp::is_under_way)
     }
 
     pub(crate) fn link_to(&self, id: u64, address: &str) -> PeerLink {
@@ -186,7 +199,9 @@ impl PeerMonitor {
         voters: &BTreeSet<u64>,
     ) -> Option<(u64, String, LostData)> {
         let (mut known, mut lost, began) = (BTreeMap::new(), None, Instant::now());
-        for (id, asked) in self.ask(members.clone()).await {
+        let answers = self.ask(members.clone()).await;
+        self.note_catch_ups(&answers);
+        for (id, asked) in answers {
             let Ok((condition, wall_ms)) = asked else {
                 continue;
             };
@@ -245,6 +260,26 @@ impl PeerMonitor {
         lost
     }
 
+    fn note_catch_ups(&self, answers: &[PeerAnswer]) {
+        let own = self.raft.metrics().borrow_watched().last_applied;
+        let (leads, is_held_up) = (self.raft.is_leader(), self.snapshots.is_being_cleared());
+        let mut all = self.catch_ups.lock();
+        all.retain(|id, _| leads && answers.iter().any(|(asked, _)| asked == id));
+        for (id, answer) in answers.iter().filter(|_| leads) {
+            let Ok((condition, _)) = answer else { continue };
+            let applied = condition.applied.unwrap_or(0);
+            let now = Position {
+                snapshot_steps: condition.snapshot_steps,
+                applied,
+                lag: own.map_or(0, |at| at.index).saturating_sub(applied),
+            };
+            let catch_up = all.entry(*id).or_insert_with(|| CatchUp::new(now));
+            catch_up.note(now, is_held_up);
+        }
+        let is_followed = all.values().any(CatchUp::is_under_way);
+        (self.snapshots.is_followed).store(is_followed, Ordering::Relaxed);
+    }
+
     /// What only a leader reports. Returns the servers that it has reported on.
     fn report(&self, voters: &BTreeSet<u64>) -> Vec<u64> {
         let known = &self.held().0.clone();
@@ -260,11 +295,8 @@ impl PeerMonitor {
         self.raft.metrics().borrow_watched().last_log_index
     }
 
-    /// The conditions of the others, and how many milliseconds their clocks are ahead. Or why they do not answer.
-    async fn ask(
-        &self,
-        members: BTreeMap<u64, String>,
-    ) -> Vec<(u64, Result<(ServerCondition, i64), String>)> {
+    /// Asks the others for their conditions.
+    async fn ask(&self, members: BTreeMap<u64, String>) -> Vec<PeerAnswer> {
         let others = members.into_iter().filter(|(id, _)| *id != self.id);
         let asked = others.map(|(id, address)| async move {
             let link = self.links.to(id, &address);
@@ -375,7 +407,7 @@ impl PeerMonitor {
             }
         };
         let link = self.links.to(peer, address);
-        link.restore(&file, anew, RESTORED_WITHIN).await
+        link.restore(&file, anew).await
     }
 
     /// Waits until the next proposed entry is committed, and returns its index.

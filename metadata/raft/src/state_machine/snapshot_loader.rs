@@ -62,6 +62,7 @@ pub(crate) async fn catch_up(store: &Arc<Store>, gate: &ApplyLock, file: &Snapsh
         let mut changes = LayerReader::open(&file.rows, layers).await.ok()?;
         while let Some(batch) = changes.next_batch().await.ok()? {
             commit(batch, &AppliedMark::default()).await.ok()?.ok()?;
+            file.rows.note_step();
         }
         (store.running_digest() == manifest.digest).then_some(())?;
         commit(Vec::new(), &file.label).await.ok()?.ok()
@@ -144,6 +145,7 @@ async fn feed_parts(
             if parts.send(Ok(Some(rows))).await.is_err() {
                 break;
             }
+            file.rows.note_step();
         }
         return Ok(());
     }
@@ -156,6 +158,7 @@ async fn feed_parts(
             {
                 return Ok(());
             }
+            file.rows.note_step();
         }
     }
     Ok(())

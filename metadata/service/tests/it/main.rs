@@ -50,6 +50,7 @@ mod raft_audit;
 mod raft_backup;
 mod raft_cluster;
 mod raft_full;
+mod raft_joins;
 mod raft_layers;
 mod raft_members;
 mod raft_node;

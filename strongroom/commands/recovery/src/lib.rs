@@ -4,6 +4,7 @@
 //! metadata.rs     `strongroom metadata`, with these parts:
 //!                 downtime.rs   adds the time of an outage
 //!                 handover.rs   removes a server, which first hands over its audit trail
+//!                 learner.rs    adds a server, and waits while it catches up
 //!                 rehearse.rs   tries a restore in a scratch folder
 //!                 restore.rs    makes a server from a backup; with restore_report.rs and restore_steps.rs
 //! recovery.rs     whether a restore would work, and the keys that are kept for it
@@ -18,6 +19,7 @@ extern crate host;
 pub mod backup;
 mod downtime;
 mod handover;
+mod learner;
 pub mod metadata;
 pub mod recovery;
 pub mod rehearse;

@@ -1,7 +1,7 @@
 //! `strongroom metadata`: runs a metadata server, or asks those of the cluster.
 
-use super::{downtime, rehearse, restore, restore_steps};
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use super::{downtime, learner, rehearse, restore, restore_steps};
+use anyhow::{Context, Result, anyhow, bail};
 use cli::client::cluster::Cluster;
 use cli::client::server_names::{Among, ServerArg, named, server_cell};
 use cli::output::display::table;
@@ -11,19 +11,14 @@ use client::RemoteMetadata;
 use host::stdout::write_line;
 use messages::AdminService;
 use messages::admin::{
-    AddMemberProgress, AuditFinding, BackupInfo, BackupProgress, FeatureLevels, MetadataMember,
-    ServerAudit, ServerRole,
+    AuditFinding, BackupInfo, BackupProgress, FeatureLevels, MetadataMember, ServerAudit,
+    ServerRole,
 };
 use messages::metadata::MetadataError;
 use server::role;
 use std::time::Duration;
-use tokio::time::Instant;
 use types::NodeId;
 
-/// Between two looks at a learner.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A learner that makes no progress for so long is not running, or gets a snapshot.
-const NO_PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longer than an election and a detour take.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -125,7 +120,12 @@ pub fn run(options: Options) -> Result<()> {
             node,
             reader,
             cluster,
-        }) => add(member(node, &cluster)?, reader, &cluster),
+        }) => {
+            let node = member(node, &cluster)?;
+            let what = cluster
+                .ask(async |servers: &RemoteMetadata| learner::add(servers, node, reader).await)?;
+            report_change(&cluster, node, what)
+        }
         Some(Action::Remove { node, cluster }) => {
             let node = member(node, &cluster)?;
             cluster.ask(async |servers: &RemoteMetadata| {
@@ -372,6 +372,9 @@ fn trouble_text(member: &MetadataMember) -> String {
     if member.full {
         trouble.push("disk almost full".to_owned());
     }
+    if member.catching_up {
+        trouble.push("catching up".to_owned());
+    }
     let off = member.clock_ahead_ms;
     if off.unsigned_abs() > CLOCK_TOLERANCE_MS {
         let seconds = off.unsigned_abs() / 1000;
@@ -387,77 +390,9 @@ fn trouble_text(member: &MetadataMember) -> String {
     trouble.join(", ")
 }
 
-/// Waits until the server votes, or answers reads. Gives up if it makes no progress, and does not answer.
-fn add(node: NodeId, as_reader: bool, cluster: &Cluster) -> Result<()> {
-    let what = cluster.ask(async |servers: &RemoteMetadata| {
-        let mut least = u64::MAX;
-        let (mut last_progress, mut has_answered) = (Instant::now(), false);
-        loop {
-            let added = match as_reader {
-                true => servers.add_reader(node).await,
-                false => AdminService::add_member(servers, node).await,
-            };
-            if added == Err(MetadataError::NoSuchCall) {
-                bail!("the leader runs an earlier build, which knows no readers: upgrade the cluster, and raise its feature level");
-            }
-            match added.with_context(|| format!("adding {node}"))? {
-                AddMemberProgress::Voter => return Ok("is a voter"),
-                AddMemberProgress::Reader => return Ok("is a reader"),
-                AddMemberProgress::Learning { behind } if behind < least => {
-                    (least, last_progress) = (behind, Instant::now());
-                    tracing::info!(%node, behind, "catching up");
-                }
-                AddMemberProgress::Learning { behind } => {
-                    let members = servers.members().await?;
-                    has_answered |= members.iter().any(|it| it.node == node && answers(it));
-                    if last_progress.elapsed() > NO_PROGRESS_TIMEOUT {
-                        ensure!(
-                            has_answered,
-                            "{node} is a learner, {behind} entries behind, and does not catch up. Check that it runs, \
-                             then run the command again"
-                        );
-                        eprintln!("{node} answers, and is still {behind} entries behind. A large snapshot takes hours");
-                        (last_progress, has_answered) = (Instant::now(), false);
-                    }
-                }
-                _ => bail!("{node} is in a state that this version does not know"),
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    })?;
-    report_change(cluster, node, what)
-}
-
-/// Whether a learner answers the leader, and has no known trouble.
-fn answers(learner: &MetadataMember) -> bool {
-    let is_recent = |ms| Duration::from_millis(ms) < NO_PROGRESS_TIMEOUT;
-    // While it loads a snapshot, its Raft answers no heartbeat. It still reports its row cache.
-    let is_heard = learner.row_cache.is_some() || learner.silent_ms.is_some_and(is_recent);
-    is_heard && trouble_text(learner).is_empty()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn a_learner_that_loads_a_snapshot_is_awaited() {
-        let rows = json!({ "engine": "sled", "bytes": 1, "verified": true });
-        for (silent_ms, rows, full, is_awaited) in [
-            (20, None, false, true),
-            (3_600_000, Some(&rows), false, true),
-            (3_600_000, None, false, false),
-            (20, Some(&rows), true, false),
-        ] {
-            let learner = json!({
-                "node": 2, "address": "b:9011", "voter": false, "leader": false, "behind": 9,
-                "silent_ms": silent_ms, "row_cache": rows, "full": full,
-            });
-            let learner = serde_json::from_value(learner).unwrap();
-            assert_eq!(answers(&learner), is_awaited, "{learner:?}");
-        }
-    }
 
     /// A full disk and a wrong clock are shown, a small difference between clocks is not.
     #[test]
@@ -469,6 +404,7 @@ mod tests {
             reader: false,
             leader: false,
             behind: 0,
+            catching_up: false,
             silent_ms: Some(20),
             full: false,
             clock_ahead_ms: -900,

@@ -5,6 +5,7 @@ use crate::network::message::{
     LogRestart, RECEIVED_PATH, RESTORE_ALL_PATH, RESTORE_PATH, ROWS_HELD_PATH, ROWS_OFFERED_PATH,
     ROWS_PATH, SNAPSHOT_PATH, SnapshotFileId,
 };
+use crate::network::snapshot_watch::{NO_TIMEOUT, until_stalled};
 use crate::storage::frame_file::FrameFile;
 use crate::storage::snapshot::{ResumePoint, SnapshotError, SnapshotFile, SnapshotParts};
 use crate::type_config::{StoredVote, TypeConfig, Vote};
@@ -49,14 +50,13 @@ struct Upload<'a> {
 }
 
 impl WireLink {
-    /// Sends a snapshot for the peer's Raft. The limit holds for each file.
+    /// Sends a snapshot for the peer's Raft.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
         of: &SnapshotFile,
-        limit: Duration,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        self.send_rows(of, Needed::NewestLayers, limit).await?;
+        self.send_rows(of, Needed::NewestLayers).await?;
         let upload = Upload {
             path: SNAPSHOT_PATH,
             preface: Some(codec::encode(&StoredVote::from(&vote))),
@@ -65,7 +65,7 @@ impl WireLink {
             file: &of.frames,
             has: self.received(&of.frames).await?,
         };
-        let vote: StoredVote = self.upload(upload, limit).await?;
+        let vote: StoredVote = self.upload(upload).await?;
         Ok(SnapshotResponse::new(vote.into()))
     }
 
@@ -74,10 +74,9 @@ impl WireLink {
         &self,
         of: &SnapshotFile,
         anew: Option<LogRestart>,
-        limit: Duration,
     ) -> Result<(), String> {
         let sent = async {
-            self.send_rows(of, Needed::AllLayers, limit).await?;
+            self.send_rows(of, Needed::AllLayers).await?;
             let upload = Upload {
                 path: anew.map_or(RESTORE_PATH, |_| RESTORE_ALL_PATH),
                 preface: anew.map(|anew| codec::encode(&anew)),
@@ -87,25 +86,26 @@ impl WireLink {
                 // A waiting peer of an older build does not answer this, and starts from the beginning.
                 has: self.received(&of.frames).await.unwrap_or(None),
             };
-            self.upload(upload, limit).await
+            self.upload(upload).await
         };
-        sent.await.map_err(|error| error.to_string())
+        let sent = until_stalled(sent, |limit| self.condition(limit)).await;
+        let sent = sent.map_err(|stalled| stalled.to_string())?;
+        sent.map_err(|error| error.to_string())
     }
 
     async fn send_rows(
         &self,
         of: &SnapshotFile,
         needed: Needed,
-        limit: Duration,
     ) -> Result<(), RPCError<TypeConfig>> {
         let Some(manifest) = &of.manifest else {
             return Ok(());
         };
         let names = manifest.names();
-        let own: Option<u64> = self.ask(ROWS_OFFERED_PATH, &names, limit).await?;
+        let own: Option<u64> = self.ask(ROWS_OFFERED_PATH, &names, NO_TIMEOUT).await?;
         let mut sent = 0;
         for id in manifest.files_for(own.filter(|_| needed == Needed::NewestLayers)) {
-            if self.ask(ROWS_HELD_PATH, id, limit).await? {
+            if self.ask(ROWS_HELD_PATH, id, NO_TIMEOUT).await? {
                 continue;
             }
             let name = id.name.as_str();
@@ -121,7 +121,7 @@ impl WireLink {
                 file: &file,
                 has: self.received(&file).await?,
             };
-            self.upload::<()>(upload, limit).await?;
+            self.upload::<()>(upload).await?;
             sent += 1;
         }
         tracing::info!(
@@ -147,10 +147,10 @@ impl WireLink {
     async fn upload<T: DeserializeOwned>(
         &self,
         upload: Upload<'_>,
-        limit: Duration,
     ) -> Result<T, RPCError<TypeConfig>> {
         let (parts, body) = rpc::part_channel();
-        let (fed, answer) = futures::join!(upload.feed(parts), self.send(upload.path, body, limit));
+        let (fed, answer) =
+            futures::join!(upload.feed(parts), self.send(upload.path, body, NO_TIMEOUT));
         if let (Err(FeedError::Unread(error)), Some(name)) = (&fed, upload.rows) {
             upload.of.rows.note_failure(name, error);
         }

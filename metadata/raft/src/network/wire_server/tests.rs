@@ -156,11 +156,11 @@ async fn a_log_begins_with_what_was_asked_for() {
             vote,
         };
         for other in [None, Some(earlier)] {
-            let refused = world.link.restore(&file, other, LIMIT).await;
+            let refused = world.link.restore(&file, other).await;
             refused.unwrap_err();
         }
         let anew = Some(LogRestart { wait, vote });
-        world.link.restore(&file, anew, LIMIT).await.unwrap();
+        world.link.restore(&file, anew).await.unwrap();
     };
     let waiting = world.lost.wait_for_state_and_log(&snapshots, LIMIT);
     let (begins, ()) = futures::join!(waiting, sent);

@@ -19,6 +19,8 @@ use std::ops::Range;
 
 /// How many layers of one size are merged into one. A change is written once more for each power of it.
 const FAN_IN: usize = 16;
+/// A merge into the base is not put off once the changes have so many times its bytes.
+const MAX_CHANGES_FACTOR: u64 = 2;
 /// The most layers in one such merge. Each needs memory for a part.
 const MAX_FAN_IN: usize = 64;
 
@@ -157,6 +159,13 @@ impl Manifest {
         self.merging.is_some()
             || self.has_destroyed_rows()
             || changes > 0 && changes >= self.base().bytes() / fraction
+    }
+
+    /// Whether a merge into the base may wait although it is due. One that has begun takes no later layers.
+    pub(super) fn may_put_off_base(&self) -> bool {
+        self.merging.is_none()
+            && !self.has_destroyed_rows()
+            && bytes_of(&self.layers[1..]) / MAX_CHANGES_FACTOR < self.base().bytes()
     }
 
     /// Layers of changes that are due to be merged into one: a layer and its successors, once they outweigh it by far.

@@ -4,6 +4,9 @@
 //! time, and a manifest follows each step. So that merge needs no room for a second base, and a restart loses one step.
 //! Files of the base that no change touches stay as they are. Each manifest in between is valid, because the changes stay
 //! until the end, and applying them twice changes nothing.
+//!
+//! A member that has loaded a snapshot gets the later changes as layers, because the log is purged meanwhile. If they were
+//! in the base, it would have to load all rows again. So that merge is put off while a member catches up.
 
 use super::manifest::{MergePosition, bytes_of};
 use super::{
@@ -14,6 +17,7 @@ use crate::storage::throttle::{RequestCounter, Throttle};
 use bytes::Bytes;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use types::ByteCount;
 
 /// Where room is short, changes are merged into the base once they take this fraction of its bytes.
@@ -33,7 +37,9 @@ impl LayerMerger<'_> {
             return Ok(());
         };
         let base = ByteCount::new(manifest.base().bytes());
-        let is_due = manifest.is_base_due(1)
+        let is_put_off =
+            self.snapshots.is_followed.load(Ordering::Relaxed) && manifest.may_put_off_base();
+        let is_due = manifest.is_base_due(1) && !is_put_off
             || manifest.is_base_due(SHORT_FRACTION) && self.room.is_short(base).await;
         if is_due {
             self.merge_base().await?;

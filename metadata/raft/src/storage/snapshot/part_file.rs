@@ -79,17 +79,6 @@ impl SnapshotWriter {
         self.add(piece).await
     }
 
-    /// Adds the remaining parts of another file.
-    pub(super) async fn add_all(
-        &mut self,
-        mut from: SnapshotParts<'_>,
-    ) -> Result<(), SnapshotError> {
-        while let Some(piece) = from.next().await? {
-            self.add_received(&piece).await?;
-        }
-        Ok(())
-    }
-
     /// Bytes written so far.
     pub(crate) fn bytes(&self) -> ByteCount {
         ByteCount::new(self.at)

@@ -15,7 +15,7 @@
 use crate::storage::frame_file::{FrameFile, FrameFileKind};
 use crate::storage::snapshot::part_file::kind_of;
 use crate::storage::snapshot::{
-    SnapshotError, SnapshotFile, SnapshotParts, SnapshotStore, SnapshotWriter, label_of,
+    RowFiles, SnapshotError, SnapshotFile, SnapshotParts, SnapshotStore, SnapshotWriter, label_of,
 };
 use crate::type_config::AppliedMark;
 use seal::frame::FileId;
@@ -60,12 +60,15 @@ pub(crate) struct IncomingSnapshot {
     of: Option<FileId>,
     label: AppliedMark,
     writer: SnapshotWriter,
+    rows: Arc<RowFiles>,
 }
 
 impl IncomingSnapshot {
     /// Adds the next part.
     pub(crate) async fn add(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
-        self.writer.add_received(part).await
+        self.writer.add_received(part).await?;
+        self.rows.note_part(self.of, self.writer.next);
+        Ok(())
     }
 }
 
@@ -123,7 +126,13 @@ impl SnapshotReceiver {
             _ => label_of(first)?,
         };
         let writer = self.snapshots.begin_with(first.to_vec()).await?;
-        Ok(IncomingSnapshot { of, label, writer })
+        let rows = Arc::clone(&self.snapshots.rows);
+        Ok(IncomingSnapshot {
+            of,
+            label,
+            writer,
+            rows,
+        })
     }
 
     /// Resumes the interrupted transfer.
@@ -207,7 +216,10 @@ impl SnapshotStore {
         let mut parts = SnapshotParts::of(from).await?;
         let first = parts.next().await?.unwrap_or_default();
         let mut writer = self.begin_with(first).await?;
-        writer.add_all(parts).await?;
+        while let Some(part) = parts.next().await? {
+            writer.add_received(&part).await?;
+            self.rows.note_part(Some(from.id()), writer.next);
+        }
         Ok(writer)
     }
 

@@ -13,6 +13,7 @@ use super::{Manifest, RowFileId, SnapshotError, SnapshotFile, SnapshotParts, Sna
 use crate::storage::frame_file::{FrameFile, FrameFileKind, FrameSealer};
 use disk::{DiskIo, FileEntry};
 use parking_lot::{Mutex, MutexGuard};
+use seal::frame::FileId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -41,6 +42,9 @@ pub(crate) struct RowFiles {
     pub(crate) changed: Notify,
     file_bytes: AtomicU64,
     named: AtomicU64,
+    steps: AtomicU64,
+    /// The sender's file that was received last, and the most parts of it that any attempt has got.
+    furthest: Mutex<(Option<FileId>, u64)>,
     /// Held during a removal, so that nobody claims a file that is about to go.
     claims: tokio::sync::Mutex<BTreeMap<String, Weak<TemporaryFile>>>,
     unclaimed: Arc<AbandonedFiles>,
@@ -64,6 +68,8 @@ impl RowFiles {
             changed: Notify::new(),
             file_bytes: AtomicU64::new(FILE_BYTES),
             named: AtomicU64::new(0),
+            steps: AtomicU64::new(0),
+            furthest: Mutex::default(),
             claims: tokio::sync::Mutex::default(),
             unclaimed: Arc::default(),
             pinned: Mutex::default(),
@@ -99,6 +105,25 @@ impl RowFiles {
             others.into_iter().for_each(|claim| self.spare(claim, None));
         }
         Ok(())
+    }
+
+    /// Counts a part or a file of a snapshot that this server has received, verified for a sender, or loaded.
+    pub(crate) fn note_step(&self) {
+        self.steps.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a received part, unless an earlier attempt had it. A transfer that fails again and again makes no progress.
+    pub(super) fn note_part(&self, of: Option<FileId>, number: u64) {
+        let mut furthest = self.furthest.lock();
+        if furthest.0 != of || furthest.1 < number {
+            *furthest = (of, number);
+            self.note_step();
+        }
+    }
+
+    /// How many steps there were. The sender of a snapshot waits for as long as they rise.
+    pub(crate) fn steps(&self) -> u64 {
+        self.steps.load(Ordering::Relaxed)
     }
 
     pub(crate) fn file_bytes(&self) -> u64 {
@@ -217,6 +242,9 @@ impl RowFiles {
     }
 
     fn spare(&self, claim: RowFileClaim, digest: Option<[u8; 32]>) {
+        if digest.is_some() {
+            self.note_step();
+        }
         let (name, _claim) = (claim.name.clone(), claim);
         self.spares
             .lock()

@@ -15,7 +15,7 @@ use crate::type_config::AppliedMark;
 use disk::{BLOCK, DiskIo};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::Mutex;
 use types::{ByteCount, ByteOffset};
 
@@ -31,6 +31,8 @@ pub(crate) struct SnapshotStore {
     pub(crate) building: Mutex<()>,
     /// Held while layers are merged.
     pub(crate) merging: Mutex<()>,
+    /// Whether this server leads a member that catches up. That member needs the latest layers next.
+    pub(crate) is_followed: AtomicBool,
     /// Held from a look at the current snapshot until its successor has replaced it.
     publishing: Mutex<()>,
     /// Why the current snapshot could not be opened, if there is one.
@@ -74,6 +76,7 @@ impl SnapshotStore {
             current: Mutex::new(current),
             building: Mutex::default(),
             merging: Mutex::default(),
+            is_followed: AtomicBool::new(false),
             publishing: Mutex::default(),
             unread: parking_lot::Mutex::new(unread),
             leftovers: Arc::default(),
@@ -84,6 +87,16 @@ impl SnapshotStore {
 
     pub(crate) async fn current(&self) -> Option<Arc<SnapshotFile>> {
         self.current.lock().await.clone()
+    }
+
+    /// Whether the current snapshot may not be sent before a merge has ended. It never waits for the disk.
+    pub(crate) fn is_being_cleared(&self) -> bool {
+        let current = self.current.try_lock();
+        current.is_ok_and(|current| {
+            current
+                .as_ref()
+                .is_some_and(|file| file.has_destroyed_rows())
+        })
     }
 
     /// About how many bytes the rows have: nothing counts them, but the snapshot has about as many.

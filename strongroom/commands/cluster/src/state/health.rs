@@ -24,9 +24,11 @@ const SILENT_MS: u64 = 5_000;
 /// A metadata server that lacks more entries of the log has not caught up.
 const MAX_BEHIND: u64 = 1_000;
 
-/// Waits until the cluster is whole. Fails with the reason if that takes too long.
+/// Waits until the cluster is whole. Fails with the reason if that takes too long. The time begins again while a
+/// metadata server catches up, which takes hours in a large cluster.
 pub fn wait(cluster: &Cluster, timeout: Duration) -> Result<()> {
-    wait_while(timeout, || doubt(cluster))
+    let members = || cluster.ask(async |servers: &RemoteMetadata| Ok(servers.members().await?));
+    wait_for_progress(timeout, || doubt(cluster), || members().unwrap_or_default())
 }
 
 /// Waits until the servers answer, and these disks serve and are compared with the metadata. Data may still be missing.
@@ -47,6 +49,19 @@ pub fn wait_until_serving(
     wait_while(timeout, || {
         look(cluster, &judge).unwrap_or_else(|error| Some(format!("{error:#}")))
     })
+}
+
+fn wait_for_progress(
+    timeout: Duration,
+    doubt: impl Fn() -> Option<String>,
+    members: impl Fn() -> Vec<MetadataMember>,
+) -> Result<()> {
+    while let Err(error) = wait_while(timeout, &doubt) {
+        let member = members().into_iter().find(|it| it.catching_up);
+        let server = server_cell(member.ok_or(error)?.node);
+        eprintln!("metadata server {server} is still catching up");
+    }
+    Ok(())
 }
 
 fn wait_while(timeout: Duration, doubt: impl Fn() -> Option<String>) -> Result<()> {
@@ -242,22 +257,43 @@ mod tests {
         assert_eq!(doubt(&status.disks[2..]), None);
     }
 
-    /// A metadata server that is away, behind or waiting for its vote is a reason to wait.
+    /// The timeout ends the wait only if no metadata server makes progress.
     #[test]
-    fn metadata_servers_are_doubted() {
-        let well = |node| MetadataMember {
+    fn a_server_that_catches_up_is_awaited() {
+        for catching_up in [true, false] {
+            let looks = std::cell::Cell::new(0);
+            let doubt = || (looks.replace(looks.get() + 1) < 3).then(String::new);
+            let members = || {
+                vec![MetadataMember {
+                    catching_up,
+                    ..well(2)
+                }]
+            };
+            let waited = wait_for_progress(Duration::ZERO, doubt, members);
+            assert_eq!(waited.is_ok(), catching_up);
+        }
+    }
+
+    fn well(node: u64) -> MetadataMember {
+        MetadataMember {
             node: NodeId::new(node),
             address: "a:9011".into(),
             voter: true,
             reader: false,
             leader: node == 1,
             behind: 3,
+            catching_up: false,
             silent_ms: Some(20),
             full: false,
             clock_ahead_ms: 0,
             row_cache: None,
             troubles: Vec::new(),
-        };
+        }
+    }
+
+    /// A metadata server that is away, behind or waiting for its vote is a reason to wait.
+    #[test]
+    fn metadata_servers_are_doubted() {
         let reader = MetadataMember {
             voter: false,
             reader: true,
