@@ -2,6 +2,7 @@
 
 import errno
 import hashlib
+import json
 import mmap
 import os
 import random
@@ -77,6 +78,34 @@ def test_a_walk_takes_few_requests_and_the_audit_has_each_file(hall, mount, corp
     rows = hall.reads(reader)
     assert sorted(row["object"] for row in rows if row["bytes"] == 900) == sorted(MANY)
     assert len({row["request"] for row in rows}) < len(MANY) / 25
+
+
+def test_a_mount_equals_the_manifest_of_its_version(hall, mount):
+    hidden = {"_tar.srindex": b"catalog", "d/": b"", "d/_0.tar.srindex": b"table", "empty/": b""}
+    bucket = hall.version({"d/0.tar": b"shard"} | hidden)
+    Path("hidden.jsonl").write_text(hall.must(f"dataset manifest s3://{bucket} v1").out)
+    verify = f"dataset verify hidden.jsonl --ca {hall.ca} --against"
+    hall.must(f"{verify} {mount(f's3://{bucket}--v1').folder}")
+
+    other = hall.version({"d/0.tar": b"shard", "d/_0.tar.srindex": b"other"})
+    said = hall.run(f"{verify} {mount(f's3://{other}--v1').folder} --json").out.splitlines()
+    found = {it["name"]: it["finding"] for it in map(json.loads, said) if "finding" in it}
+    expected = {"_tar.srindex": "missing", "d/_0.tar.srindex": "different", "empty/": "missing"}
+    assert found == expected
+
+
+def test_a_verification_takes_few_requests_and_names_what_it_may_not_read(hall, corpus):
+    Path("corpus.jsonl").write_text(hall.must(f"dataset manifest s3://{corpus} v1").out)
+    reader = hall.reader_of(corpus, denied="many/00007.jpg")
+    words = ["dataset", "verify", "corpus.jsonl", "--ca", hall.ca, "--json"]
+    words += ["--against", f"s3://{corpus}--v1"]
+    environment = hall.client_environment(reader)
+    said = subprocess.run([hall.program, *words], env=environment, stdout=subprocess.PIPE).stdout
+    found = [it for it in map(json.loads, said.splitlines()) if "finding" in it]
+    assert [(it["name"], it["finding"]) for it in found] == [("many/00007.jpg", "unreadable")]
+    rows = [row for row in hall.reads(reader) if row["bytes"] == 900]
+    assert len(rows) == len(MANY) - 1
+    assert len({row["request"] for row in rows}) < len(MANY) / 100
 
 
 def test_reads_outlive_a_gateway(hall, mount, corpus, gateways):

@@ -4,13 +4,14 @@ use super::findings::{Findings, Kind};
 use super::listed_sum::ListedSum;
 use super::manifest;
 use super::matching::{ListedSums, MatchedFile, Spelling};
-use super::source::Source;
 use super::source::failures::is_erased;
+use super::source::{Source, batch};
 use super::spool::Spool;
 use super::workers::{run_all, with_progress};
 use anyhow::{Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
 use messages::metadata::{Erasure, ListedObject};
@@ -64,6 +65,7 @@ pub(super) fn compare(
         &scan.by_folded_name,
         Spelling::Exact,
         &findings,
+        |name| source.unlisted(name),
         |matched| match matched.sums.is_empty() {
             true if source.is_empty_folder(&matched.file) => findings.add(
                 Kind::Skipped,
@@ -96,16 +98,25 @@ pub(super) fn compare(
         },
     )?;
     let (listed, done) = (listed.finish()?, AtomicU64::new(0));
-    let read = |matched: &MatchedFile| {
-        let mut reader = source.reader(&matched.file, &matched.sums, &[]);
+    let read = |matched: &MatchedFile, fetched: Option<Bytes>| {
+        let reader = source.reader(&matched.file, &matched.sums, &[]);
+        let mut reader = reader.with_bytes(fetched);
         while let Some(piece) = reader.next(8 * MIB)? {
             done.fetch_add(piece.bytes.len() as u64, Relaxed);
         }
         reader.finish()
     };
-    let check =
-        |(name, matched): (String, MatchedFile)| findings.catch(&name, read(&matched)).map(drop);
-    with_progress(&done, scan.bytes, || run_all(listed.iter()?, jobs, check))?;
+    let check = |batch: Vec<(String, MatchedFile)>| {
+        let fetched = source.fetch(&Vec::from_iter(batch.iter().map(|(_, it)| &it.file)));
+        for ((name, matched), bytes) in batch.iter().zip(fetched) {
+            findings.catch(name, read(matched, bytes))?;
+        }
+        Ok(())
+    };
+    let length = |(_, it): &(String, MatchedFile)| source.has_batches().then_some(it.file.length);
+    with_progress(&done, scan.bytes, || {
+        run_all(batch::gather(listed.iter()?, length), jobs, check)
+    })?;
     let (problems, shown) = (findings.problems(), source.describe());
     findings.print(as_json)?;
     if as_json {

@@ -74,12 +74,14 @@ impl ListedSums {
         self.by_folded_name.push(folded, sum)
     }
 
-    /// Calls `each` for every file, and notes the listed names that have none. `files` is sorted by [`fold`].
+    /// Calls `each` for every file, and notes the listed names that have none. `files` is sorted by [`fold`]. `unlisted`
+    /// finds a file that they lack.
     pub(super) fn join(
         self,
         files: &Sorted<SourceFile>,
         spelling: Spelling,
         findings: &Findings,
+        unlisted: impl Fn(&str) -> Option<SourceFile>,
         mut each: impl FnMut(MatchedFile) -> Result<()>,
     ) -> Result<()> {
         let depth = self.depth_of_source(files)?;
@@ -106,11 +108,17 @@ impl ListedSums {
                 .into_iter()
                 .try_for_each(&mut each)?;
             for sum in listed {
-                findings.add(
-                    Kind::Missing,
-                    &sum.name,
-                    format!("line {} lists it", sum.line),
-                )?;
+                match unlisted(&sum.name) {
+                    Some(file) => each(MatchedFile {
+                        file,
+                        sums: vec![sum],
+                    })?,
+                    None => findings.add(
+                        Kind::Missing,
+                        &sum.name,
+                        format!("line {} lists it", sum.line),
+                    )?,
+                }
             }
         }
     }
@@ -236,8 +244,14 @@ mod tests {
             found.push(format!("{}={lines}", it.file.name));
             Ok(())
         };
-        sums.join(&spool.finish().unwrap(), spelling, &findings, note)
-            .unwrap();
+        sums.join(
+            &spool.finish().unwrap(),
+            spelling,
+            &findings,
+            |_| None,
+            note,
+        )
+        .unwrap();
         found.sort();
         let missing = findings.into_sorted().unwrap();
         found.extend(

@@ -116,6 +116,7 @@ impl Import<'_> {
             &scan.by_folded_name,
             Spelling::Loose,
             findings,
+            |_| None,
             |mut matched| {
                 let name = matched.file.name.clone();
                 if self.list.is_some_and(|list| list.is_itself(&name)) {

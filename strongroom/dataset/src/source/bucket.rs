@@ -20,6 +20,8 @@ pub(crate) struct SourceBucket {
     pub(crate) client: S3Client,
     pub(crate) location: Location,
     pub(crate) is_minio: bool,
+    /// Whether it is known to be in a Strongroom cluster.
+    pub(super) has_batches: bool,
     left_behind: LeftBehind,
     failures: Failures,
 }
@@ -42,6 +44,7 @@ impl SourceBucket {
             client: S3Client::new(endpoint)?,
             location: location.into_folder(),
             is_minio: false,
+            has_batches: false,
             left_behind: LeftBehind::default(),
             failures: Failures::default(),
         };
@@ -51,6 +54,8 @@ impl SourceBucket {
             .headers
             .get("server")
             .is_some_and(|it| it.as_bytes().starts_with(b"MinIO"));
+        source.has_batches = options.source_profile.is_none()
+            || listed.headers.contains_key("x-strongroom-dataset-identity");
         Ok(source)
     }
 

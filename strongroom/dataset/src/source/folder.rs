@@ -123,6 +123,38 @@ impl Folder {
         Ok(())
     }
 
+    /// What a manifest may have and a walk does not show: a folder that has files, and an index, which a mount leaves out
+    /// of its listings.
+    pub(super) fn unlisted(&self, name: &str) -> Option<SourceFile> {
+        let folder = name.strip_suffix('/');
+        let relative = folder.unwrap_or(name);
+        if relative
+            .split('/')
+            .any(|part| matches!(part, "" | "." | ".."))
+        {
+            return None;
+        }
+        let path = self.path.join(relative);
+        if !self.follows_links && fs::canonicalize(&path).ok()? != path {
+            return None;
+        }
+        let (metadata, name) = (fs::metadata(&path).ok()?, name.to_owned());
+        if folder.is_some() {
+            return metadata.is_dir().then(|| SourceFile {
+                name,
+                ..SourceFile::default()
+            });
+        }
+        let last = path.file_name()?.to_str()?;
+        let is_index = last.starts_with('_') && last.ends_with(".srindex");
+        (is_index && metadata.is_file()).then(|| SourceFile {
+            name,
+            length: metadata.len(),
+            revision: revision(&metadata),
+            version: None,
+        })
+    }
+
     pub(super) fn read(&self, file: &SourceFile, range: Range<u64>) -> Result<Piece> {
         if file.is_folder() {
             return Ok(Piece::default());

@@ -2,6 +2,7 @@
 //!
 //! Neither has snapshots. So a scan notes the *revision* of each file, and reading fails if the file has another one.
 
+pub(super) mod batch;
 pub(super) mod bucket;
 pub(super) mod content_headers;
 pub(super) mod failures;
@@ -117,6 +118,8 @@ pub(super) struct FileReader<'a> {
     md5: Option<Vec<u8>>,
     position: u64,
     coding: Coding,
+    /// All its bytes, if a batch has brought them.
+    fetched: Option<Bytes>,
 }
 
 impl SourceFile {
@@ -225,6 +228,28 @@ impl Source {
         }
     }
 
+    /// A file that a walk leaves out although it is there.
+    pub(super) fn unlisted(&self, name: &str) -> Option<SourceFile> {
+        match &self.place {
+            Place::Folder(folder) => folder.unlisted(name),
+            Place::Bucket(_) => None,
+        }
+    }
+
+    pub(super) fn has_batches(&self) -> bool {
+        self.bucket().is_some_and(|bucket| bucket.has_batches)
+    }
+
+    /// The bytes of those files that one request can bring, for [`FileReader::with_bytes`].
+    pub(super) fn fetch(&self, files: &[&SourceFile]) -> Vec<Option<Bytes>> {
+        match self.bucket() {
+            Some(bucket) if bucket.has_batches && files.len() > 1 => {
+                batch::read(&bucket.client, &bucket.location, files)
+            }
+            _ => vec![None; files.len()],
+        }
+    }
+
     /// What [`Scan::digest`] would be now.
     pub(super) fn digest(&self) -> Result<u128> {
         self.walk(&Findings::new()?, &mut |_| Ok(()))
@@ -252,6 +277,7 @@ impl Source {
             md5: None,
             position: 0,
             coding: Coding::Plain,
+            fetched: None,
         }
     }
 
@@ -298,15 +324,33 @@ impl Source {
 }
 
 impl FileReader<'_> {
+    /// Has it take these bytes as its only piece, which has no headers then.
+    pub(super) fn with_bytes(self, fetched: Option<Bytes>) -> Self {
+        Self { fetched, ..self }
+    }
+
     /// The next piece of at most `length` bytes. An empty file has one piece.
     pub(super) fn next(&mut self, length: u64) -> Result<Option<Piece>> {
         if self.hasher.is_some() && self.position == self.file.length {
             return Ok(None);
         }
-        let end = self.position.saturating_add(length).min(self.file.length);
-        let piece = self
-            .source
-            .read(self.file, self.position..end, self.coding)?;
+        let (piece, end) = match self.fetched.take() {
+            Some(bytes) => (
+                Piece {
+                    bytes,
+                    ..Piece::default()
+                },
+                self.file.length,
+            ),
+            None => {
+                let end = self.position.saturating_add(length).min(self.file.length);
+                (
+                    self.source
+                        .read(self.file, self.position..end, self.coding)?,
+                    end,
+                )
+            }
+        };
         let is_gzip =
             |(name, value): &(String, String)| name == "content-encoding" && value.contains("gzip");
         if piece.headers.iter().any(is_gzip) {
