@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use strongroom_tests::roles::Server;
-use strongroom_tests::{Joined, place, wait_until};
+use strongroom_tests::{Joined, Machines, place, wait_until};
 
 const SOON: Duration = Duration::from_secs(60);
 const BUCKET: &str = "joined";
@@ -453,4 +453,19 @@ async fn what_is_used_or_removed_opens_nothing() {
             "it has lost its log"
         );
     });
+}
+
+/// Huge pages would double the memory of a server with a small row cache.
+#[test]
+fn a_small_server_takes_no_huge_pages() {
+    let machines = Machines {
+        apart: false,
+        clocks: false,
+        log_mib: None,
+        keys: &["row_cache_mib = 16"],
+    };
+    let cluster = Joined::start_on("joined-small", machines, 1, 1, 1).unwrap();
+    let process = cluster.metadata[0].1.process().unwrap();
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+    assert!(status.contains("THP_enabled:\t0"), "{status}");
 }

@@ -397,6 +397,7 @@ async fn serve(options: Options) -> Result<()> {
             .context("reading the configuration")
     };
     let config = read()?;
+    super::metadata_memory::limit_waste(config.sizes);
     // Before anything is counted: counters that exist earlier are never shown.
     let metrics = MetricsRecorder::install();
     let mut ending = serve_once(start(config), metrics.clone(), &mut stop).await?;

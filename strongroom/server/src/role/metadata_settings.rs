@@ -129,6 +129,9 @@ pub(crate) fn server_config(settings: ServerSettings) -> ServerConfig {
 
 /// The default of `row_cache_mib`: enough for the rows of about a million objects.
 const ROW_CACHE_MIB: u64 = 1024;
+/// Beside a small row cache, the log's cache has this part of its size, but at least the minimum.
+const LOG_CACHE_DIVISOR: u64 = 16;
+const MIN_LOG_CACHE: u64 = 8 * MIB;
 
 /// With fewer, every follower that pauses would have to wait for a snapshot.
 const MIN_KEPT_ENTRIES: u64 = 100;
@@ -202,12 +205,20 @@ impl LogSizes {
         })
     }
 
+    /// Whether an operator has lowered the row cache, which shows that memory is scarce.
+    pub(super) fn has_small_cache(self) -> bool {
+        self.cache < Self::default().cache
+    }
+
     pub(super) fn raft_config(self, node: NodeId) -> NodeConfig {
+        let default = NodeConfig::new(node);
+        let log_cache = (self.cache.get() / LOG_CACHE_DIVISOR).max(MIN_LOG_CACHE);
         NodeConfig {
+            log_cache: ByteCount::new(log_cache).min(default.log_cache),
             log_file: self.file,
             snapshot_after: self.snapshot_after,
             keep_entries: self.keep_entries,
-            ..NodeConfig::new(node)
+            ..default
         }
     }
 }
@@ -260,6 +271,12 @@ mod tests {
         assert_eq!(on.log_file, ByteCount::new(MIB));
         assert_eq!(on.snapshot_after, ByteCount::new(1024 * MIB));
         assert_eq!(on.keep_entries, 100);
+        assert_eq!(on.log_cache, ByteCount::new(8 * MIB));
+        assert_eq!(
+            default.raft_config(on.node).log_cache,
+            ByteCount::new(64 * MIB)
+        );
+        assert!(set.has_small_cache() && !default.has_small_cache());
         for (file, after, keep, expected) in [
             (
                 Some(0),

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! metadata.rs           one metadata server      metadata_settings.rs   its configuration
+//! metadata_memory.rs    what its process gives back to the system
 //! shared_settings.rs    the part of it that a restored or joining server takes over
 //! audit_sinks/          its audit records, for an archive and a SIEM
 //! storage.rs            one storage server       storage_part.rs        disks and their upkeep
@@ -26,6 +27,7 @@ mod identity_providers;
 mod listener_probe;
 pub mod metadata;
 pub mod metadata_args;
+mod metadata_memory;
 pub mod metadata_settings;
 pub(crate) mod process_config;
 mod processor_load;
