@@ -2,6 +2,7 @@
 
 mod changes;
 mod churn;
+mod takedowns;
 
 use crate::fixture::{World, bucket_name, key};
 use crate::service::Gateway;
