@@ -93,7 +93,7 @@ impl fmt::Debug for RandomSource {
 }
 
 impl ClientConfig {
-    /// Defaults: the smallest machine, 512 MiB in all, no cache, 24 MiB for each download, 10 s for each wait, 200 ms grace, AWS-LC on threads.
+    /// Defaults: the smallest machine, 512 MiB in all, no cache, 24 MiB for each download, 10 s for each wait, 200 ms grace, AWS-LC.
     pub fn new(node: NodeId) -> Self {
         Self {
             node,

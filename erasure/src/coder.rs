@@ -5,7 +5,7 @@
 //! coded on its own, so any byte range of a row can be rebuilt from the same range of other blocks.
 //!
 //! A block may be shorter than the others, or empty. The missing bytes count as zeros and cost nothing. Rows need no
-//! memory of their own, and the coefficients of each loss are computed once.
+//! memory of their own, and the coefficients of a loss are kept while their table has room.
 //!
 //! For so few shards, `reed-solomon-erasure` is faster than `reed-solomon-simd`.
 

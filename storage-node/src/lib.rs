@@ -16,7 +16,7 @@
 //!
 //! ```text
 //! put:    verified -> queued -> appended to a volume -> synced with all others that wait -> live, acknowledged
-//! read:   found in the index -> read -> verified -> sent from the buffer that it was read into
+//! read:   found in the index -> read -> verified, if asked -> sent from the buffer that it was read into
 //! delete: epoch checked -> queued -> tombstone appended -> synced with all others that wait -> dead, acknowledged
 //!         -> later its space comes back: with the whole volume, or as a hole in it
 //! ```

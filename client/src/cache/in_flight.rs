@@ -1,8 +1,10 @@
 //! Reads that are under way, so that a second download of the same blocks waits for them and reads nothing.
 //!
 //! All ranks of a job often want one object at the same moment. The first one claims each read. The others get its
-//! blocks from here while it runs, and from the read cache afterwards. If the first one fails or is dropped, one of the
-//! others claims the read. Blocks are shared still encrypted: each download has its own lookup and its own key.
+//! blocks from here while it runs. If anybody has waited, the read cache keeps them for latecomers. If the first one fails or
+//! is dropped, one of the others claims the read.
+//!
+//! Blocks are shared still encrypted: each download has its own lookup and its own key.
 
 use bytes::Bytes;
 use machine::{Machine, Striped};
@@ -11,6 +13,9 @@ use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use tokio::sync::oneshot;
 use types::shard::ShardKey;
+
+/// How many blocks the longest read has.
+pub(crate) const MAX_READ_BLOCKS: usize = 16;
 
 /// Consecutive blocks of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -12,7 +12,7 @@
 //! A shard never changes, and its id is never used again. So nothing here gets stale, also when the object is gone: who
 //! may read it, the metadata service decides before. A read that was rebuilt from other shards is kept like any other.
 
-use crate::cache::in_flight::{CachedRead, Claim};
+use crate::cache::in_flight::{CachedRead, Claim, MAX_READ_BLOCKS};
 use bytes::Bytes;
 use metrics::{Counter, counter, gauge};
 use quick_cache::sync::Cache;
@@ -26,7 +26,7 @@ use types::size::{ByteCount, KIB};
 const ENTRY_BYTES: u64 = 8 * KIB;
 /// The usual length of a read, from which the number of entries is estimated.
 const USUAL_BYTES: u64 = 256 * KIB;
-/// A first read is remembered until this many times the size of the cache were read. Of a larger data set, the cache
+/// A first read is remembered until up to this many times the size of the cache were read. Of a larger data set, the cache
 /// could serve too little to be worth its copies.
 const REMEMBERED_SIZES: u64 = 4;
 
@@ -57,7 +57,7 @@ pub(crate) struct ReadCache {
 }
 
 impl ReadCache {
-    /// A cache that takes at most this much memory. With 0, it keeps nothing.
+    /// A cache whose blocks take at most this much memory. With 0, it keeps nothing.
     pub(crate) fn new(size: ByteCount) -> Self {
         let size = size.get();
         let reads = |outcome| match size {
@@ -132,10 +132,19 @@ impl ReadCache {
         }
     }
 
-    /// Forgets everything of a shard, because one of its blocks is damaged.
-    pub(crate) fn forget(&self, read: &CachedRead) {
-        if let Some(cache) = &self.cache {
-            cache.retain(|kept, _| kept.shard != read.shard);
+    /// Forgets each read that has the first block of this one, which is damaged. A search of all entries would hold up
+    /// other downloads for as long as a disk returns bad bytes.
+    pub(crate) fn forget_first_block(&self, read: &CachedRead) {
+        let Some(cache) = &self.cache else { return };
+        let damaged = read.first_block;
+        for blocks in 1..=MAX_READ_BLOCKS {
+            for first_block in damaged.saturating_sub(blocks - 1)..=damaged {
+                cache.remove(&CachedRead {
+                    first_block,
+                    blocks,
+                    ..*read
+                });
+            }
         }
     }
 }
@@ -254,19 +263,23 @@ mod tests {
         assert_eq!(cache.get(&at(4, 3)), None);
     }
 
-    /// A shard with a damaged block is read from its disk again; others stay. Without memory, nothing is kept.
+    /// Each read with a damaged block goes to its disk again; others stay. Without memory, nothing is kept.
     #[test]
-    fn damaged_shards_are_forgotten() {
+    fn damaged_blocks_are_forgotten() {
         let cache = ReadCache::new(ByteCount::new(1 << 30));
-        for number in [1, 2] {
-            cache.insert(read(number), &blocks());
+        let at = |shard, first_block, blocks| CachedRead {
+            first_block,
+            blocks,
+            ..read(shard)
+        };
+        let with_it = [at(1, 20, 1), at(1, 5, 16), at(1, 20, 16), at(1, 19, 3)];
+        let without = [at(1, 4, 16), at(1, 21, 2), at(2, 20, 1)];
+        for read in with_it.iter().chain(&without) {
+            cache.insert(*read, &blocks());
         }
-        cache.forget(&CachedRead {
-            first_block: 5,
-            ..read(1)
-        });
-        assert!(cache.get(&read(1)).is_none());
-        assert_eq!(cache.get(&read(2)), Some(blocks()));
+        cache.forget_first_block(&at(1, 20, 4));
+        assert!(!with_it.iter().any(|read| cache.contains(read)));
+        assert!(without.iter().all(|read| cache.contains(read)));
         let none = ReadCache::new(ByteCount::new(0));
         none.insert(read(1), &blocks());
         assert!(none.get(&read(1)).is_none());

@@ -10,13 +10,12 @@ use crate::error::GetError;
 use crate::nodes::disk_health::DiskUse;
 use crate::read::chunk_reader::on_unhealthy_disk;
 use crate::read::extent::Extent;
-use crate::read::fetch::{ReadPath, fetch_blocks, fetch_from_disks};
+use crate::read::fetch::{ReadPath, fetch_from_disks};
 use crate::read::plan::{ChunkLocation, ReadPlan, ShardRead};
 use std::collections::HashSet;
 use std::sync::Arc;
 use types::manifest::ChunkRun;
 use types::placement::Group;
-use types::profile::Cut;
 
 /// Fails if `extents` cannot be read, with the error that reading them would end with.
 pub(crate) async fn check_availability<'a>(
@@ -43,12 +42,8 @@ pub(crate) async fn check_availability<'a>(
                 && !context.read_cache.contains(&read.cache_key(&chunk))
                 && tried.insert(group.id)
             {
-                let (read, way) = (ShardRead { blocks: 1, ..piece }, ReadPath::DirectOrRebuilt);
-                match chunk.layout.cut() {
-                    Cut::Segments => fetch_blocks(context, extent, &read, way).await?,
-                    // The cache has segments, and this block is none.
-                    Cut::Even => fetch_from_disks(context, &chunk, &read, way).await?,
-                };
+                let read = ShardRead { blocks: 1, ..piece };
+                fetch_from_disks(context, &chunk, &read, ReadPath::Checked).await?;
             }
         }
     }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Reads run ahead of the returned bytes, in order. The first read is small, so that the first byte comes soon. Then
-//! the reads and the window double, while the client keeps up and enough memory is free. Long reads are also decrypted
+//! the reads and the window double, while the client keeps up and enough memory is free. Reads are also decrypted
 //! ahead: one stream is a fifth faster when it uses several cores. What always holds:
 //!
 //! - A byte is returned only after the tag of its segment was checked, and in its place.
@@ -21,12 +21,13 @@
 
 use crate::KnownBucket;
 use crate::budget::Reservation;
+use crate::cache::in_flight::MAX_READ_BLOCKS;
 use crate::context::ClientContext;
 use crate::error::{GetError, SlowDownCause};
 use crate::read::availability::check_availability;
 use crate::read::extent::{Extent, ExtentSource};
 use crate::read::extent_window::{ExtentWindow, NextExtent};
-use crate::read::fetched::{DECRYPT_AHEAD_BLOCKS, FetchedRead, execute_read, execute_stripe};
+use crate::read::fetched::{FetchedRead, execute_read, execute_stripe};
 use crate::read::plan::{ReadPlan, ShardRead};
 use crate::read::stripe::Stripe;
 use crate::task::OwnedTask;
@@ -45,9 +46,10 @@ use types::secret::OutsideKey;
 use types::size::{ByteCount, ByteOffset};
 use types::{Attributes, ObjectKey, VersionId};
 
-/// How many blocks the first and the longest read have.
+/// How many blocks the first read has.
 const FIRST_READ_BLOCKS: usize = 2;
-pub(crate) const MAX_READ_BLOCKS: usize = 16;
+/// Fewer blocks are not worth a task, if they are in memory.
+const TASK_BLOCKS: usize = 8;
 /// The most reads in flight, however short they are.
 const MAX_READS_IN_FLIGHT: usize = 64;
 /// Bytes in flight until the first read is done. More of them would delay it.
@@ -254,10 +256,9 @@ impl DownloadReader {
         loop {
             self.read_ahead().await?;
             if let Some(fetched) = &mut self.current {
-                if let Some(plain) = fetched.next_segment(&self.context).await? {
+                if let Some(plain) = fetched.next_segment()? {
                     let piece = fetched.extent.wanted_of(fetched.read.first_segment, &plain);
-                    fetched.read.first_segment += 1;
-                    fetched.read.first_block += 1;
+                    fetched.read = fetched.read.after(1);
                     self.remaining.start += piece.len() as u64;
                     return Ok(Some(piece));
                 }
@@ -357,26 +358,27 @@ impl DownloadReader {
         planned: PlannedRead,
         memory: Reservation,
     ) -> StartedRead {
-        let read = match planned {
-            PlannedRead::Inline(sealed) => {
-                let blocks = VecDeque::from([sealed]);
-                return StartedRead::Done(Ok(FetchedRead::new(
-                    extent,
-                    ShardRead::WHOLE,
-                    blocks,
-                    memory,
-                )));
+        let context = &self.context;
+        let (read, in_memory) = match planned {
+            PlannedRead::Inline(sealed) => (ShardRead::WHOLE, Some(VecDeque::from([sealed]))),
+            PlannedRead::Disk(read) if read.blocks < TASK_BLOCKS => {
+                let key = extent.chunk(read.chunk).map(|chunk| read.cache_key(&chunk));
+                (read, key.ok().and_then(|key| context.read_cache.get(&key)))
             }
-            PlannedRead::Disk(read) => read,
+            PlannedRead::Disk(read) => (read, None),
         };
-        if read.blocks < DECRYPT_AHEAD_BLOCKS
-            && let Ok(chunk) = extent.chunk(read.chunk)
-            && let Some(blocks) = self.context.read_cache.get(&read.cache_key(&chunk))
-        {
-            return StartedRead::Done(Ok(FetchedRead::new(extent, read, blocks, memory)));
+        let Some(blocks) = in_memory else {
+            let work = execute_read(Arc::clone(context), extent, read, memory);
+            return StartedRead::Running(OwnedTask::spawn(work.boxed()));
+        };
+        let opened = (read.first_segment..)
+            .zip(&blocks)
+            .map(|(segment, sealed)| extent.open(segment, sealed));
+        if let Ok(segments) = opened.collect() {
+            return StartedRead::Done(Ok(FetchedRead::new(extent, read, segments, memory)));
         }
-        let work = execute_read(Arc::clone(&self.context), extent, read, memory);
-        StartedRead::Running(OwnedTask::spawn(work.boxed()))
+        let work = FetchedRead::decrypt(Arc::clone(context), extent, read, blocks.into(), memory);
+        StartedRead::Running(OwnedTask::spawn(work.map(Ok).boxed()))
     }
 
     /// The stripe that begins with the next read, if it is to be read as one.

@@ -2,8 +2,8 @@
 //!
 //! To rebuild a range, only the same block rows of k other shards are read. What always holds: a returned block has the
 //! length that the layout gives it. It was rebuilt from blocks whose checksums matched, or comes from its own disk. In the
-//! second case nobody checks its checksum, because decryption checks its tag, which proves more. If that fails, the
-//! caller gets the block other ways: [`ReadPath::Checked`], then [`ReadPath::Without`]. A rebuild needs the checksums to
+//! second case nobody checks its checksum by default, because decryption checks its tag, which proves more. If that fails, the
+//! caller gets the block other ways: [`ReadPath::Again`], then [`ReadPath::Without`]. A rebuild needs the checksums to
 //! tell which disk is at fault.
 
 use crate::context::ClientContext;
@@ -62,6 +62,9 @@ pub(crate) enum ReadPath {
     DirectOrRebuilt,
     /// The same, but their own disk checks them. So it finds a damaged shard, and has it repaired.
     Checked,
+    /// As `Checked`, after the first block could not be decrypted. Their disk is asked even if it is unhealthy, since it
+    /// has just answered.
+    Again,
     /// Without this shard, which may be why the blocks could not be decrypted.
     Without(usize),
 }
@@ -78,7 +81,7 @@ pub(crate) async fn fetch_blocks(
     let key = read.cache_key(&chunk);
     let claim = loop {
         if way != ReadPath::DirectOrRebuilt {
-            context.read_cache.forget(&key);
+            context.read_cache.forget_first_block(&key);
             break None;
         }
         // The claim comes first: a read that is kept is in the cache before its claim ends.
@@ -128,6 +131,7 @@ pub(super) async fn fetch_from_disks(
         if let Some(reader) = group.and_then(|group| ChunkReader::new(context, chunk, group)) {
             let fetched = match way {
                 ReadPath::Without(suspect) => read_without(&reader, read, suspect).await?,
+                ReadPath::Again => direct_first(&reader, read, BlockCheck::AtDisk).await?,
                 ReadPath::Checked => read_own(&reader, read, BlockCheck::AtDisk).await?,
                 ReadPath::DirectOrRebuilt => read_own(&reader, read, BlockCheck::Tag).await?,
             };

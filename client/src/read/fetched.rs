@@ -1,4 +1,7 @@
 //! A read of a download from its start to its plaintext: fetches its blocks, and decrypts them.
+//!
+//! A read is decrypted as soon as it has its blocks. So a damaged block is read again while the lookup still holds, however
+//! long the client pauses.
 
 use crate::budget::Reservation;
 use crate::context::ClientContext;
@@ -16,18 +19,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Reads with at least so many blocks are decrypted in their own tasks, even if that needs a copy.
-pub(super) const DECRYPT_AHEAD_BLOCKS: usize = 8;
-
 /// A finished read, and the memory that its bytes use.
 pub(super) struct FetchedRead {
     pub(super) extent: Arc<Extent>,
     /// What was not returned yet.
     pub(super) read: ShardRead,
-    /// The next segments, if they were decrypted ahead.
-    decrypted: VecDeque<Bytes>,
-    /// The blocks after them.
-    blocks: SealedSegments,
+    segments: VecDeque<Bytes>,
+    /// Why the segment after them cannot be read.
+    failure: Option<GetError>,
     pub(super) memory: Reservation,
     /// When the read ended.
     pub(super) since: Instant,
@@ -46,7 +45,7 @@ pub(super) async fn execute_read(
     memory: Reservation,
 ) -> Result<FetchedRead, GetError> {
     let blocks = fetch_blocks(&context, &extent, &read, ReadPath::DirectOrRebuilt).await?;
-    Ok(FetchedRead::decrypted_ahead(extent, read, blocks, memory))
+    Ok(FetchedRead::decrypt(context, extent, read, blocks, memory).await)
 }
 
 /// The same for each read of a stripe, with its part of the memory.
@@ -56,41 +55,39 @@ pub(super) async fn execute_stripe(
     stripe: Stripe,
     mut memory: Reservation,
 ) -> Vec<Result<FetchedRead, GetError>> {
-    let fetched = stripe
-        .reads()
-        .iter()
-        .zip(stripe.fetch(&context, &extent).await);
-    let finish = |(read, blocks): (&ShardRead, Result<_, GetError>)| {
+    let fetched = stripe.fetch(&context, &extent).await;
+    let mut reads = Vec::with_capacity(stripe.reads().len());
+    for (read, blocks) in stripe.reads().iter().zip(fetched) {
+        let (context, extent) = (Arc::clone(&context), Arc::clone(&extent));
         let memory = memory.split(read.bytes());
-        Ok(FetchedRead::decrypted_ahead(
-            Arc::clone(&extent),
-            *read,
-            blocks?,
-            memory,
-        ))
-    };
-    fetched.map(finish).collect()
+        reads.push(match blocks {
+            Ok(blocks) => Ok(FetchedRead::decrypt(context, extent, *read, blocks, memory).await),
+            Err(error) => Err(error),
+        });
+    }
+    reads
 }
 
 impl FetchedRead {
     pub(super) fn new(
         extent: Arc<Extent>,
         read: ShardRead,
-        blocks: VecDeque<Bytes>,
+        segments: VecDeque<Bytes>,
         memory: Reservation,
     ) -> Self {
         Self {
             extent,
             read,
-            decrypted: VecDeque::new(),
-            blocks: SealedSegments::new(blocks),
+            segments,
+            failure: None,
             memory,
             since: Instant::now(),
         }
     }
 
-    /// Decrypts the blocks up to one that is damaged. That one is read again when it is needed.
-    fn decrypted_ahead(
+    /// Decrypts the blocks, up to one that cannot be read in any way.
+    pub(super) async fn decrypt(
+        context: Arc<ClientContext>,
         extent: Arc<Extent>,
         read: ShardRead,
         blocks: Blocks,
@@ -98,32 +95,28 @@ impl FetchedRead {
     ) -> Self {
         let Segments {
             mut decrypted,
-            mut encrypted,
+            encrypted,
         } = blocks.open_in_place(&extent, read.first_segment);
-        while read.blocks >= DECRYPT_AHEAD_BLOCKS
-            && let Some(sealed) = encrypted.front()
-            && let Ok(plain) = extent.open(read.first_segment + decrypted.len() as u64, sealed)
-        {
-            decrypted.push_back(plain);
-            encrypted.pop_front();
-        }
+        let mut sealed = SealedSegments::new(encrypted);
+        let failure = loop {
+            let rest = read.after(decrypted.len());
+            match sealed.open_next(&context, &extent, rest).await {
+                Ok(Some(plain)) => decrypted.push_back(plain),
+                end => break end.err(),
+            }
+        };
         Self {
-            decrypted,
-            ..Self::new(extent, read, encrypted, memory)
+            failure,
+            ..Self::new(extent, read, decrypted, memory)
         }
     }
 
     /// The plaintext of its first segment. `None` if all were returned.
-    pub(super) async fn next_segment(
-        &mut self,
-        context: &Arc<ClientContext>,
-    ) -> Result<Option<Bytes>, GetError> {
-        if let Some(plain) = self.decrypted.pop_front() {
-            return Ok(Some(plain));
+    pub(super) fn next_segment(&mut self) -> Result<Option<Bytes>, GetError> {
+        match self.segments.pop_front() {
+            None => self.failure.take().map_or(Ok(None), Err),
+            plain => Ok(plain),
         }
-        self.blocks
-            .open_next(context, &self.extent, self.read)
-            .await
     }
 }
 
@@ -168,7 +161,7 @@ impl SealedSegments {
             let blocks = 1 + std::mem::take(&mut self.blocks).len();
             let read = ShardRead { blocks, ..read };
             let checked =
-                async move { fetch_blocks(&context, &extent, &read, ReadPath::Checked).await };
+                async move { fetch_blocks(&context, &extent, &read, ReadPath::Again).await };
             self.blocks = in_task(checked.boxed()).await?.separate();
             self.was_read_again = true;
         }

@@ -13,9 +13,10 @@
 //!   block others for good, so a caller that holds any uses [`Client::try_reserve_reads`].
 
 use crate::budget::Reservation;
+use crate::cache::in_flight::MAX_READ_BLOCKS;
 use crate::context::ClientContext;
 use crate::error::GetError;
-use crate::read::download::{MAX_READ_BLOCKS, ObjectBody, stream_range};
+use crate::read::download::{ObjectBody, stream_range};
 use crate::read::extent::{Extent, ExtentSource};
 use crate::read::extent_window::{ExtentWindow, record_duration};
 use crate::read::fetch::{ReadPath, fetch_blocks};
@@ -415,11 +416,7 @@ impl MergedRead {
         let extent = &self.users[0].extent;
         let (count, mut sealed) = (blocks.len(), SealedSegments::new(blocks));
         for number in 0..count {
-            let read = ShardRead {
-                first_block: self.read.first_block + number,
-                first_segment: self.read.first_segment + number as u64,
-                ..self.read
-            };
+            let read = self.read.after(number);
             let plain = sealed.open_next(context, extent, read).await?;
             let plain = plain.expect("a segment for each block");
             for user in &self.users {

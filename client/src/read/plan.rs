@@ -58,6 +58,16 @@ impl ShardRead {
         }
     }
 
+    /// What is left of it after some blocks.
+    pub(crate) fn after(self, blocks: usize) -> Self {
+        Self {
+            first_block: self.first_block + blocks,
+            first_segment: self.first_segment + blocks as u64,
+            blocks: self.blocks - blocks,
+            ..self
+        }
+    }
+
     /// The reads of disks that it needs. Under an even cut, they may have a part of a block too much at either end,
     /// which is not reserved.
     pub(crate) fn pieces(self, layout: &ChunkLayout) -> impl Iterator<Item = Self> + use<> {

@@ -92,6 +92,22 @@ async fn a_damaged_block_within_a_read_is_rebuilt() {
     reads_back(&world, &objects, "the second block of each read is damaged").await;
 }
 
+/// A damaged block is read again while it is read ahead. Later, the object may be gone.
+#[tokio::test(start_paused = true)]
+async fn a_paused_download_needs_no_disk_for_what_was_read_ahead() {
+    let world = World::with("4+2", 1, config());
+    let bytes = noise(4 << 20, 1);
+    world.put("object", &bytes, 1 << 20).await.unwrap();
+    let fail_all = |fault| (1..=6).for_each(|disk| world.disks.fault(disk, fault));
+    fail_all(Fault::FlipsSecond);
+    let mut download = world.download("object", range(0, 200_000)).await.unwrap();
+    let first = download.body.try_next().await.unwrap().unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    fail_all(Fault::Absent);
+    let rest = collect(download).await.unwrap();
+    assert!([&first, &rest[..]].concat() == bytes[..200_000]);
+}
+
 /// Disks check no checksum until a tag fails. Then each read is repeated once with the check, and nothing is rebuilt if
 /// that helps.
 /// Method: all six disks store their shards inverted, so that no rebuild from unchecked blocks could help.

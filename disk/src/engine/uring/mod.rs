@@ -2,7 +2,7 @@
 //! submit to.
 //!
 //! Other calls run on a thread beside the rings, so that no ring waits for the file system. Syncs have threads of their
-//! own: a long punch delays none, and the kernel would use a thread for them, too. Small writes that are synced at
+//! own: a long punch delays none, and the kernel would use a thread for them, too. Writes that are synced at
 //! once are made by the thread that syncs.
 //!
 //! Writes keep their thread, because the kernel serves a ring with a single issuer faster. A machine with many more cores

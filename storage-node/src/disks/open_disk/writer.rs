@@ -204,7 +204,7 @@ async fn append(
     if let Some(volume) = batch.volume
         && lengths.sum::<u64>() <= open_disk.batch_limit.get() / 2
     {
-        return append_small(open_disk, volume, batch, queue).await;
+        return append_and_sync(open_disk, volume, batch, queue).await;
     }
     if let Err(error) = write(open_disk, &batch, &mut queue.waiting).await {
         open_disk.state_mut().store.abandon_batch(&batch);
@@ -213,7 +213,7 @@ async fn append(
     commit(open_disk, batch, queue).await
 }
 
-async fn append_small(
+async fn append_and_sync(
     open_disk: &OpenDisk,
     volume: VolumeId,
     batch: Batch,
