@@ -34,7 +34,7 @@ impl CatchUp {
         }
     }
 
-    /// `is_held_up`: the leader has no snapshot that it may send yet, so the member is not to blame.
+    /// `is_held_up`: the leader makes progress with a snapshot that it may not send yet, so the member is not to blame.
     pub(super) fn note(&mut self, now: Position, is_held_up: bool) {
         let last = std::mem::replace(&mut self.last, now);
         let is_far_behind = now.lag > MAX_LAG_TO_VOTE;

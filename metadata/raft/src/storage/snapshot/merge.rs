@@ -132,6 +132,7 @@ impl LayerMerger<'_> {
                 }
             })
             .await?;
+            self.snapshots.has_merged.store(true, Ordering::Relaxed);
             if is_done {
                 drop(changes);
                 self.snapshots.remove_abandoned_files().await;

@@ -33,6 +33,8 @@ pub(crate) struct SnapshotStore {
     pub(crate) merging: Mutex<()>,
     /// Whether this server leads a member that catches up. That member needs the latest layers next.
     pub(crate) is_followed: AtomicBool,
+    /// Set by each step of a merge into the base, and cleared by [`Self::is_being_cleared`].
+    pub(super) has_merged: AtomicBool,
     /// Held from a look at the current snapshot until its successor has replaced it.
     publishing: Mutex<()>,
     /// Why the current snapshot could not be opened, if there is one.
@@ -77,6 +79,7 @@ impl SnapshotStore {
             building: Mutex::default(),
             merging: Mutex::default(),
             is_followed: AtomicBool::new(false),
+            has_merged: AtomicBool::new(false),
             publishing: Mutex::default(),
             unread: parking_lot::Mutex::new(unread),
             leftovers: Arc::default(),
@@ -89,13 +92,15 @@ impl SnapshotStore {
         self.current.lock().await.clone()
     }
 
-    /// Whether the current snapshot may not be sent before a merge has ended. It never waits for the disk.
+    /// Whether the current snapshot may not be sent before a merge has ended, and that merge has advanced since the last
+    /// call. It never waits for the disk.
     pub(crate) fn is_being_cleared(&self) -> bool {
         let current = self.current.try_lock();
         current.is_ok_and(|current| {
             current
                 .as_ref()
                 .is_some_and(|file| file.has_destroyed_rows())
+                && self.has_merged.swap(false, Ordering::Relaxed)
         })
     }
 

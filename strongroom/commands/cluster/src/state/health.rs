@@ -57,9 +57,11 @@ fn wait_for_progress(
     members: impl Fn() -> Vec<MetadataMember>,
 ) -> Result<()> {
     while let Err(error) = wait_while(timeout, &doubt) {
-        let member = members().into_iter().find(|it| it.catching_up);
-        let server = server_cell(member.ok_or(error)?.node);
-        eprintln!("metadata server {server} is still catching up");
+        let Some(member) = members().into_iter().find(|it| it.catching_up) else {
+            return Err(error);
+        };
+        let server = server_cell(member.node);
+        eprintln!("waiting, because metadata server {server} is still catching up: {error}");
     }
     Ok(())
 }
