@@ -8,7 +8,7 @@
 //! format, lints of scripts | clippy, simulation, model
 //! ```
 
-use crate::needs::{IP, NPM, Need};
+use crate::needs::{IP, Need};
 use crate::python::{Python, pytest};
 use crate::run::{self, cargo};
 use crate::steps::Report;
@@ -30,7 +30,7 @@ const POWER_CUTS: &str = "power cuts under the rows";
 /// The steps that a machine may have to skip. `.ci/run` installs their programs.
 pub(crate) const NEEDS: &[(&str, &[Need])] = &[
     (DENY, &[Need::CargoDeny]),
-    (JAVASCRIPT, &[NPM]),
+    (JAVASCRIPT, &[Need::Node]),
     (MOUNT, &[Need::Namespaces, Need::Fuse, IP]),
     (STORED, &[Need::Namespaces]),
     (POWER_CUTS, &[Need::Program("strace", "strace")]),

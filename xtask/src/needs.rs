@@ -10,6 +10,7 @@ use std::process::Command;
 pub(crate) enum Need {
     /// A program, and the package of Debian that has it.
     Program(&'static str, &'static str),
+    Node,
     Micromamba,
     CargoDeny,
     /// The real root. That of a user namespace cannot mount ext4, or act as another user.
@@ -21,7 +22,8 @@ pub(crate) enum Need {
 }
 
 pub(crate) const IP: Need = Need::Program("ip", "iproute2");
-pub(crate) const NPM: Need = Need::Program("npm", "npm");
+/// As `engines` in each `package.json`.
+const NODE_MAJOR: u32 = 26;
 const ADVISORIES: &str = "https://github.com/rustsec/advisory-db";
 
 impl Need {
@@ -32,6 +34,12 @@ impl Need {
         };
         match self {
             Self::Program(name, _) => debian::find(name).is_some(),
+            Self::Node => {
+                let check = format!(
+                    "process.exit(parseInt(process.versions.node) >= {NODE_MAJOR} ? 0 : 1)"
+                );
+                succeeds("node", &["--eval", &check])
+            }
             Self::Micromamba => debian::find("micromamba").is_some(),
             Self::CargoDeny => Self::Micromamba.is_met() || debian::find("cargo-deny").is_some(),
             Self::Root => is_root(),
@@ -47,6 +55,7 @@ impl fmt::Display for Need {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Program(name, package) => write!(out, "`{name}` (apt install {package})"),
+            Self::Node => write!(out, "Node.js {NODE_MAJOR} or newer (https://nodejs.org)"),
             Self::Micromamba => write!(out, "`micromamba` (https://mamba.readthedocs.io)"),
             Self::CargoDeny => write!(out, "`cargo-deny`, or `micromamba` to install it"),
             Self::Root => write!(out, "root"),

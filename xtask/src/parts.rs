@@ -4,7 +4,7 @@
 //! xtask`, written as a person types them, so a failed step can be repeated by its name. A test fails if a command is in
 //! no part and has no stated reason.
 
-use crate::needs::{IP, NPM, Need, Skip};
+use crate::needs::{IP, Need, Skip};
 use crate::python::{Python, pytest};
 use crate::run::{self, cargo};
 use crate::steps::Report;
@@ -88,7 +88,7 @@ impl Part {
     }
 
     fn steps(self) -> &'static [Step] {
-        use Need::{Advisories, Fuse, Micromamba, Namespaces, Root};
+        use Need::{Advisories, Fuse, Micromamba, Namespaces, Node, Root};
         use Step::{Command, Steps};
         const EXT4: Need = Need::Program("mkfs.ext4", "e2fsprogs");
         const XFS: Need = Need::Program("mkfs.xfs", "xfsprogs");
@@ -135,12 +135,12 @@ impl Part {
                 Command("life --minutes 50", CUTS),
             ],
             Self::Clients => &[
-                Command("clients", &[NPM, Micromamba]),
+                Command("clients", &[Node, Micromamba]),
                 Command("programs", &[Micromamba]),
             ],
             Self::Services => &[
-                Command("console", &[NPM]),
-                Command("monitoring", &[NPM]),
+                Command("console", &[Node]),
+                Command("monitoring", &[Node]),
                 Command("root-keys", &[Micromamba]),
                 Command("migration", &[Micromamba]),
                 Command("proxies", &[]),
