@@ -19,7 +19,7 @@ impl Permits {
     pub fn take(&'static self) -> Option<Permit> {
         let taken = self
             .0
-            .fetch_update(Relaxed, Relaxed, |free| free.checked_sub(1));
+            .try_update(Relaxed, Relaxed, |free| free.checked_sub(1));
         taken.ok().map(|_| Permit(self))
     }
 

@@ -41,13 +41,13 @@ fn spellings(secret: &[u8]) -> Vec<Vec<u8>> {
 
 fn base64(bytes: &[u8]) -> Vec<u8> {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let group = |three: &[u8]| {
+    let group = |three: &[u8; 3]| {
         let bits = three
             .iter()
             .fold(0_usize, |bits, byte| bits << 8 | usize::from(*byte));
         [18, 12, 6, 0].map(|shift| ALPHABET[bits >> shift & 63])
     };
-    bytes.chunks_exact(3).flat_map(group).collect()
+    bytes.as_chunks::<3>().0.iter().flat_map(group).collect()
 }
 
 /// No file and no log contains plaintext, user metadata or the secret of an access key. The metadata log and snapshots

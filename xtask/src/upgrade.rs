@@ -84,8 +84,6 @@ fn program(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
 
     let mut build = cargo("build");
     features::select(&mut build, &["strongroom"])
-        // Releases up to 0.4.0 use an s3s that declares Rust 1.96, and builds on 1.95.
-        .arg("--ignore-rust-version")
         .args(["--bins", "--examples", "--manifest-path"])
         .arg(&manifest)
         .current_dir(workspace.root())

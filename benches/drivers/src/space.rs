@@ -161,7 +161,7 @@ fn written_bytes(folders: &[PathBuf]) -> f64 {
         .flatten()
         .map(|entry| match fs::read(entry.path()) {
             Ok(file) => (file.chunks(PAGE).filter(|it| *it != [0; PAGE]).count() * PAGE) as f64,
-            Err(_) => entry.metadata().map_or(0, |it| it.blocks() * 512) as f64,
+            Err(_) => fs::metadata(entry.path()).map_or(0, |it| it.blocks() * 512) as f64,
         });
     bytes.sum()
 }

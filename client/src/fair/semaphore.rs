@@ -243,7 +243,7 @@ impl Part {
             let fits = used + bytes <= limit || (self.oversized && used == 0);
             fits.then_some(used + bytes)
         };
-        self.used.fetch_update(SeqCst, SeqCst, with).is_ok()
+        self.used.try_update(SeqCst, SeqCst, with).is_ok()
     }
 }
 

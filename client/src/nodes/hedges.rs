@@ -22,13 +22,13 @@ impl HedgeBudget {
     pub(crate) fn record_read(&self, bytes: usize) {
         let more =
             |saved| (saved < MAX_SAVED).then(|| MAX_SAVED.min(saved + bytes / READ_PER_HEDGED));
-        let _ = self.0.fetch_update(Relaxed, Relaxed, more);
+        let _ = self.0.try_update(Relaxed, Relaxed, more);
     }
 
     /// Takes the bytes for a hedge, if they are left.
     pub(crate) fn try_take(&self, bytes: usize) -> bool {
         let less = |saved: usize| saved.checked_sub(bytes.min(MAX_SAVED));
-        self.0.fetch_update(Relaxed, Relaxed, less).is_ok()
+        self.0.try_update(Relaxed, Relaxed, less).is_ok()
     }
 }
 

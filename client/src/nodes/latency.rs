@@ -40,7 +40,7 @@ impl Latencies {
         histogram.0[bucket(took)].fetch_add(1, Relaxed);
         if histogram.counts().iter().sum::<u32>() >= HALVE_COUNTS_AFTER {
             for count in &histogram.0 {
-                let _ = count.fetch_update(Relaxed, Relaxed, |count| Some(count / 2));
+                let _ = count.try_update(Relaxed, Relaxed, |count| Some(count / 2));
             }
         }
     }

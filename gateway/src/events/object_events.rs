@@ -174,7 +174,7 @@ impl Notifications {
         let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         let order = Ordering::Relaxed;
         let later = |last: u64| Some(now.max(last.saturating_add(1)));
-        let last = self.last_sequencer.fetch_update(order, order, later);
+        let last = self.last_sequencer.try_update(order, order, later);
         let last = last.unwrap_or_else(|last| last);
         format!("{:016X}", now.max(last.saturating_add(1)))
     }

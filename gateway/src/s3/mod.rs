@@ -13,8 +13,7 @@
 //! ```
 //!
 //! Of the crate s3s, only its types and its XML are used. Regions, forms, checksums of documents and our own operations would
-//! each need a way around its router, and each way would bypass the gate. Its fixes to authentication after 0.14.1 are
-//! in code that is not called here.
+//! each need a way around its router, and each way would bypass the gate.
 
 mod batch;
 mod bucket;

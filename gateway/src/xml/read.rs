@@ -22,7 +22,7 @@ const MAX_TAGS: usize = 1 << 17;
 /// `MalformedXML`: it is not a document of this type, or has text or an element in the wrong place.
 /// `NotImplemented`: it has an element that asks for something that does not exist here.
 pub(crate) fn parse<T: for<'xml> Deserialize<'xml>>(bytes: &[u8]) -> S3Result<T> {
-    let text = utf8(bytes)?;
+    let text = str::from_utf8(bytes).map_err(malformed)?;
     // Other control characters are accepted although XML does not allow them, because SDKs send them in the keys that
     // they delete.
     if text.contains('\0') || text.matches('<').count() > MAX_TAGS {
@@ -45,22 +45,22 @@ fn checked(document: &str) -> S3Result<Cow<'_, str>> {
     loop {
         let start = position(&reader)?;
         match reader.read_event().map_err(malformed)? {
-            Event::Start(element) => place.enter(utf8(element.name().as_ref())?)?,
+            Event::Start(element) => place.enter(element.name().as_ref())?,
             Event::Empty(element) => {
-                place.enter(utf8(element.name().as_ref())?)?;
+                place.enter(element.name().as_ref())?;
                 place.open.pop();
             }
             Event::End(_) => drop(place.open.pop()),
-            Event::Text(text) => place.check_text(utf8(&text)?)?,
+            Event::Text(text) => place.check_text(&text)?,
             Event::GeneralRef(name) => {
                 // A named entity is never white space.
                 let character = name.resolve_char_ref().ok().flatten().unwrap_or('&');
                 place.check_text(character.encode_utf8(&mut [0; 4]))?;
             }
             Event::CData(text) => {
-                place.check_text(utf8(&text)?)?;
+                place.check_text(&text)?;
                 rewritten.push_str(&document[copied..start]);
-                rewritten.push_str(&escape(utf8(&text)?));
+                rewritten.push_str(&escape(&text));
                 copied = position(&reader)?;
             }
             Event::Comment(_) | Event::Decl(_) | Event::PI(_) | Event::DocType(_) => {}
@@ -123,10 +123,6 @@ impl Place {
             None => Err(S3ErrorCode::MalformedXML.into()),
         }
     }
-}
-
-fn utf8(bytes: &[u8]) -> S3Result<&str> {
-    std::str::from_utf8(bytes).map_err(malformed)
 }
 
 fn malformed<E>(_: E) -> S3Error {

@@ -189,7 +189,7 @@ impl Store {
             );
             let first = began + demand.period * number / demand.clients;
             clients.spawn(async move {
-                for round in 0.. {
+                for round in 0..u32::MAX {
                     sleep_until(first + demand.period * round).await;
                     connection.get(&head, &received).await;
                 }

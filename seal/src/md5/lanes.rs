@@ -69,12 +69,12 @@ fn steps(
     blocks: [&[u8; BLOCK]; LANES],
 ) -> [__m256i; 4] {
     let mut words = [_mm256_setzero_si256(); 16];
-    for (half, words) in words.chunks_exact_mut(LANES).enumerate() {
+    for (half, words) in words.as_chunks_mut::<LANES>().0.iter_mut().enumerate() {
         let mut rows = [_mm256_setzero_si256(); LANES];
         for (row, block) in rows.iter_mut().zip(blocks) {
             *row = load(&block.as_chunks().0[half]);
         }
-        words.copy_from_slice(&transpose(rows));
+        *words = transpose(rows);
     }
     macro_rules! step {
         ($sum:expr, $mixed:expr, $next:expr, $word:expr, $sine:expr, $left:literal) => {

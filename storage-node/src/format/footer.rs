@@ -192,7 +192,7 @@ pub struct Footer<B> {
 impl<B: AsRef<[u8]>> Footer<B> {
     /// The entries, in order.
     pub fn entries(&self) -> impl Iterator<Item = FooterEntry> {
-        let entries = self.bytes.as_ref()[..self.entries * ENTRY_BYTES].chunks_exact(ENTRY_BYTES);
+        let entries = self.bytes.as_ref().as_chunks::<ENTRY_BYTES>().0[..self.entries].iter();
         entries.map(|entry| decode_entry(entry, self.version).expect("`decode` has verified it"))
     }
 }
@@ -236,7 +236,8 @@ pub fn decode<B: AsRef<[u8]>>(
     let (mut last, mut end) = (None, ByteOffset::ZERO);
     for bytes in listed
         .ok_or(FooterError::Damaged)?
-        .chunks_exact(ENTRY_BYTES)
+        .as_chunks::<ENTRY_BYTES>()
+        .0
     {
         let entry = decode_entry(bytes, version).ok_or(FooterError::Damaged)?;
         let aligned = entry.at.get().is_multiple_of(BLOCK as u64);

@@ -136,10 +136,7 @@ impl MemoryBudget {
             let is_over_share = line.is_of_disk && line.held.load(SeqCst) > free;
             free.checked_sub(bytes).filter(|_| !is_over_share)
         };
-        self.shared
-            .free
-            .fetch_update(SeqCst, SeqCst, without)
-            .ok()?;
+        self.shared.free.try_update(SeqCst, SeqCst, without).ok()?;
         line.held.fetch_add(bytes, SeqCst);
         Some(MemoryReservation {
             shared: Arc::clone(&self.shared),

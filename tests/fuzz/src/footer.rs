@@ -242,7 +242,7 @@ impl Written {
         }
         let mut entries: Vec<FooterEntry> = Vec::new();
         let mut end = 0;
-        for bytes in bytes.chunks_exact(48).take(count) {
+        for bytes in bytes.as_chunks::<48>().0.iter().take(count) {
             let Some((entry, length)) = plain_entry(bytes, version) else {
                 return damaged;
             };

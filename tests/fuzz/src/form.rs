@@ -26,7 +26,7 @@ pub(crate) async fn try_one(world: &World, data: &[u8]) {
         _ => {
             let form = form.with("key", "key").with("x-amz-meta-a", "b").signed();
             let mut body = form.body();
-            for edit in rest.chunks_exact(3).take(8) {
+            for edit in rest.as_chunks::<3>().0.iter().take(8) {
                 let at = usize::from(u16::from_le_bytes([edit[0], edit[1]])) % body.len();
                 body[at] = edit[2];
             }

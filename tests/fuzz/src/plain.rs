@@ -51,7 +51,7 @@ pub(crate) fn lay_over(bytes: &mut [u8], over: &[u8]) {
 /// Flips bits. Each flip has four bytes: three for the position, one for the bits. Returns whether anything changed.
 pub(crate) fn flip(bytes: &mut [u8], flips: &[u8]) -> bool {
     let before = bytes.to_vec();
-    for flip in flips.chunks_exact(4) {
+    for flip in flips.as_chunks::<4>().0 {
         let at = u32_at(&[0, flip[0], flip[1], flip[2]], 0) as usize % bytes.len();
         bytes[at] ^= flip[3];
     }

@@ -24,7 +24,7 @@ pub(crate) async fn try_one(world: &World, data: &[u8]) {
         .presigned(world.address()),
     };
     let mut changed = head.clone().into_bytes();
-    for edit in edits.chunks_exact(3).take(8) {
+    for edit in edits.as_chunks::<3>().0.iter().take(8) {
         let at = usize::from(u16::from_le_bytes([edit[0], edit[1]])) % changed.len();
         match how >> 1 & 3 {
             0 => changed[at] = edit[2],

@@ -39,7 +39,7 @@ pub(crate) struct Flip {
 /// Each flip has five bytes: one for the file, three for the position, one for the bits.
 pub(crate) fn try_one(data: &[u8]) {
     let files = IMAGE.files();
-    let flips = data.chunks_exact(5).take(8).filter_map(|edit| {
+    let flips = data.as_chunks::<5>().0.iter().take(8).filter_map(|edit| {
         let (file, length) = files[usize::from(edit[0]) % files.len()].clone();
         let at = u64::from(u32::from_le_bytes([edit[1], edit[2], edit[3], 0]));
         let mask = edit[4];

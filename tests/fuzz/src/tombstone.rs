@@ -169,7 +169,7 @@ fn plain(bytes: &[u8]) -> Result<TombstoneRecord, RecordDecodeError> {
     if !(1..=125).contains(&count) || u64_at(bytes, 16) != u64::from(VOLUME.0) {
         return invalid;
     }
-    let ranges = bytes[64..].chunks_exact(32).take(count);
+    let ranges = bytes[64..].as_chunks::<32>().0.iter().take(count);
     let ranges: Vec<Tombstone> = ranges
         .map(|range| Tombstone {
             group: GroupId::new(u64_at(range, 0)),

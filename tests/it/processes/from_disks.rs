@@ -184,7 +184,7 @@ impl Load {
         let task = tokio::spawn(async move {
             let mut pace = tokio::time::interval(Duration::from_millis(250));
             pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-            for number in 0.. {
+            for number in 0..u64::MAX {
                 pace.tick().await;
                 let key = format!("load-{number}");
                 // A write may fail while a machine is away.

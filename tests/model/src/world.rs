@@ -269,8 +269,8 @@ impl World {
                 open: true,
                 closed: [0; SLOTS],
             };
-            for slot in 0..usize::from(scene.slots) {
-                disks[usize::from(group.members[slot])].joined[g][slot] = 1;
+            for (slot, &member) in group.members[..usize::from(scene.slots)].iter().enumerate() {
+                disks[usize::from(member)].joined[g][slot] = 1;
             }
         }
         World {

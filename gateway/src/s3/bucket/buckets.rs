@@ -49,6 +49,7 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
         name: Some(bucket.name.into()),
         creation_date: Some(timestamp(bucket.created)),
         bucket_region: Some(region.to_owned()),
+        bucket_arn: None,
     });
     response::xml(&ListBucketsOutput {
         buckets: Some(buckets.collect()),

@@ -92,7 +92,7 @@ impl Table {
 
     /// The range of a member: its first byte, and its length.
     pub(super) fn member(&self, page: &Page, name: &HashedName) -> Result<(u64, u64), MemberError> {
-        let mut slots = page.0.chunks_exact(SLOT_BYTES);
+        let mut slots = page.0.as_chunks::<SLOT_BYTES>().0.iter();
         let found = slots.find_map(|slot| slot.strip_prefix(&name.0[..HASH_BYTES]));
         let mut fields = found.ok_or(MemberError::Absent)?;
         let mut number = || u64::from_be_bytes(take(&mut fields).expect("a slot has two numbers"));

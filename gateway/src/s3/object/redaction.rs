@@ -82,8 +82,8 @@ async fn source(
         Some(number) => (all_names(call, number).await?.1, None),
         None => (
             call.bucket().await?,
-            Some(ObjectVersion::Id(pending.version))
-                .filter(|_| permit.bucket().versioning != Versioning::Unversioned),
+            (permit.bucket().versioning != Versioning::Unversioned)
+                .then_some(ObjectVersion::Id(pending.version)),
         ),
     };
     let (action, key) = (

@@ -131,8 +131,8 @@ async fn store_all<'a>(
                     .await?
                 {
                     PartOutcome::Stored(id) => {
-                        upload = Some((id, open.map_or(start.place, |(_, first)| first)))
-                            .filter(|_| !part.is_last)
+                        upload = (!part.is_last)
+                            .then(|| (id, open.map_or(start.place, |(_, first)| first)))
                     }
                     // The upload has expired during an outage.
                     PartOutcome::UploadGone => {

@@ -189,7 +189,7 @@ impl Transfers {
             let Some(row) = EXPORTS.get(store, &(bucket, number))? else {
                 return Ok(None);
             };
-            let dataset = Some(row.dataset).filter(|_| !row.record.is_continuous);
+            let dataset = (!row.record.is_continuous).then_some(row.dataset);
             Ok(Some((
                 permission(store, bucket, &row.record.site, dataset)?,
                 row,

@@ -37,8 +37,8 @@ impl RowsDigest {
 
     pub(super) fn to_bytes(self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        for (to, lane) in bytes.chunks_exact_mut(8).zip(self.0) {
-            to.copy_from_slice(&lane.to_be_bytes());
+        for (to, lane) in bytes.as_chunks_mut().0.iter_mut().zip(self.0) {
+            *to = lane.to_be_bytes();
         }
         bytes
     }

@@ -4,12 +4,26 @@ use super::{Piece, SourceFile, SourceOptions};
 use crate::exclusions::Exclusions;
 use crate::findings::{Findings, Kind};
 use anyhow::{Context, Result, ensure};
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use walkdir::WalkDir;
+use walkdir::os::unix::MetadataExt as _;
+
+/// A write changes both times, and no program can set the second one back. A macro, since `walkdir` has metadata of its own.
+macro_rules! revision {
+    ($file:expr) => {
+        format!(
+            "{}.{} {}.{}",
+            $file.mtime(),
+            $file.mtime_nsec(),
+            $file.ctime(),
+            $file.ctime_nsec()
+        )
+    };
+}
 
 pub(crate) struct Folder {
     pub(super) path: PathBuf,
@@ -104,7 +118,7 @@ impl Folder {
                     each(SourceFile {
                         name: name.to_owned(),
                         length: metadata.len(),
-                        revision: revision(&metadata),
+                        revision: revision!(metadata),
                         version: None,
                     })?;
                     continue;
@@ -150,7 +164,7 @@ impl Folder {
         (is_index && metadata.is_file()).then(|| SourceFile {
             name,
             length: metadata.len(),
-            revision: revision(&metadata),
+            revision: revision!(metadata),
             version: None,
         })
     }
@@ -168,7 +182,7 @@ impl Folder {
         });
         let after = read.map_err(|error| Kind::Unreadable.because(error))?;
         if (after.len(), bytes.len() as u64) != (file.length, length)
-            || revision(&after) != file.revision
+            || revision!(after) != file.revision
         {
             return Err(Kind::Changed.because("it has changed since the folder was listed"));
         }
@@ -177,15 +191,4 @@ impl Folder {
             ..Piece::default()
         })
     }
-}
-
-/// A write changes both times, and no program can set the second one back.
-fn revision(file: &Metadata) -> String {
-    format!(
-        "{}.{} {}.{}",
-        file.mtime(),
-        file.mtime_nsec(),
-        file.ctime(),
-        file.ctime_nsec()
-    )
 }

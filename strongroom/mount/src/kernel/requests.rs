@@ -102,6 +102,8 @@ impl Requests {
 
 impl Filesystem for Requests {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // With it, no signal would interrupt a direct read.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         let wanted = InitFlags::FUSE_DO_READDIRPLUS | InitFlags::FUSE_PARALLEL_DIROPS;
         let is_set = config.add_capabilities(wanted).is_ok()
             && config.set_max_background(*MAX_READS_AHEAD).is_ok()
@@ -313,14 +315,7 @@ impl Server {
                 None => (tree.node(folder).parent, "..".into()),
             };
             let (attributes, next) = (self.attributes(inode, tree.node(inode)), offset as u64 + 1);
-            let is_full = reply.add(
-                attributes.ino,
-                next,
-                &*name,
-                &KEPT,
-                &attributes,
-                Generation(0),
-            );
+            let is_full = reply.add(next, &*name, &KEPT, &attributes, Generation(0));
             if is_full {
                 return;
             }

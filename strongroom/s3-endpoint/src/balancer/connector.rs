@@ -54,7 +54,7 @@ impl Tunnel {
         let matcher = Matcher::builder().https(url.to_owned());
         Ok(Self {
             proxy: Proxy::https(url)?.no_proxy(NoProxy::from_string(exceptions)),
-            matcher: Arc::new(matcher.no(exceptions.to_owned()).build()),
+            matcher: Arc::new(matcher.no(exceptions.to_owned()).build_lossy()),
         })
     }
 

@@ -248,7 +248,7 @@ async fn snapshots_and_merges_go_on_beside_changes() {
     let digests =
         parking_lot::Mutex::new(BTreeMap::from([(server.entry(), store.running_digest())]));
     let changing = async {
-        for n in 0.. {
+        for n in 0..u64::MAX {
             server.change([n * 7 % 700, 700 + n], [n * 11 % 700]).await;
             (digests.lock()).insert(server.entry(), store.running_digest());
             tokio::task::yield_now().await;

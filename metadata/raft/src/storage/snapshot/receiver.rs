@@ -270,7 +270,7 @@ mod tests {
         let drawn = [&b"G"[..], &[0xa7; 16], &[0, 0, 0, 0, 1, 2, 3, 4]].concat();
         assert_eq!(part, drawn);
         assert_eq!(ResumePoint::decode(&part), Some(from));
-        for kind in [b'L', b'R', b'M', b'T'] {
+        for kind in *b"LRMT" {
             let mut other = part.clone();
             other[0] = kind;
             assert_eq!(ResumePoint::decode(&other), None);

@@ -209,7 +209,7 @@ async fn verify_some(
     let next: Vec<_> = next.take(needed.len() / SWEEPS_A_ROUND + 4).collect();
     for name in next {
         repair.verify(name, holders.entry(*name).or_default()).await;
-        memory.verified_up_to = Some(*name).filter(|_| needed.last() != Some(name));
+        memory.verified_up_to = (needed.last() != Some(name)).then_some(*name);
     }
 }
 

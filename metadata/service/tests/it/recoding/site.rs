@@ -140,7 +140,7 @@ impl Site {
 /// No two segments are equal.
 pub(super) fn content(length: usize) -> Vec<u8> {
     let mut bytes = vec![7; length];
-    for (number, piece) in (length..).zip(bytes.chunks_exact_mut(4096)) {
+    for (number, piece) in (length..).zip(bytes.as_chunks_mut::<4096>().0) {
         piece[..8].copy_from_slice(&number.to_be_bytes());
     }
     bytes

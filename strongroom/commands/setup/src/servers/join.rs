@@ -344,7 +344,7 @@ fn configuration(
         s3_key: options.s3_key.clone().filter(|_| gateway),
         admin: options.admin.clone(),
         health: options.health.clone(),
-        disks: Some(absolute(&options.disks)?).filter(|_| !gateway),
+        disks: (!gateway).then_some(absolute(&options.disks)?),
         spinning_disks: absolute(&options.spinning_disks)?,
         certificate: home.certificate(),
         ca: home.ca(),

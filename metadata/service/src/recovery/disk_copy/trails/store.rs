@@ -149,7 +149,7 @@ impl DiskTrails {
     ) -> io::Result<BTreeMap<String, Arc<LocatedFile>>> {
         let (keys, mut files) = (self.keys().await?, BTreeMap::new());
         let fleet = self.read_fleet()?;
-        let mut after = Some(after.to_owned()).filter(|_| !keys.is_empty());
+        let mut after = (!keys.is_empty()).then(|| after.to_owned());
         while let Some(from) = after.filter(|_| files.len() < most) {
             let each = (most - files.len()).min(files_of_each_disk(&fleet));
             let listing = self.list(&fleet, fleet.all(), prefix, &from, each).await;
