@@ -47,7 +47,7 @@ impl Webhook {
         }
         let authorization = secret.map(|secret| {
             let bearer = Zeroizing::new(format!("Bearer {}", secret.trim()));
-            let value = HeaderValue::from_str(&bearer);
+            let value = HeaderValue::from_bytes(bearer.as_bytes());
             value.map(|mut value| {
                 value.set_sensitive(true);
                 value

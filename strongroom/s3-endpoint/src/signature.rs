@@ -114,7 +114,7 @@ impl Signable<'_> {
             let name = HeaderName::from_bytes(name.as_bytes())?;
             request
                 .headers_mut()
-                .insert(name, HeaderValue::try_from(value)?);
+                .insert(name, HeaderValue::from_bytes(value.as_bytes())?);
             Ok(())
         })
     }

@@ -170,7 +170,8 @@ impl Rule {
             (ACCESS_CONTROL_MAX_AGE, age.unwrap_or_default()),
         ] {
             if !value.is_empty() {
-                let value = HeaderValue::try_from(value).map_err(S3Error::internal_error)?;
+                let value =
+                    HeaderValue::try_from(value.into_bytes()).map_err(S3Error::internal_error)?;
                 answer.insert(name, value);
             }
         }
@@ -205,7 +206,7 @@ impl Rule {
             answer.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, allowed);
         }
         if !request.headers.is_empty() {
-            let headers = HeaderValue::try_from(request.headers.join(", ")).ok()?;
+            let headers = HeaderValue::try_from(request.headers.join(", ").into_bytes()).ok()?;
             answer.insert(ACCESS_CONTROL_ALLOW_HEADERS, headers);
         }
         Some(answer)

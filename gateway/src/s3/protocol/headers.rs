@@ -198,7 +198,8 @@ pub(crate) fn response_headers(
         (header::ACCEPT_RANGES, Some("bytes".to_owned())),
     ] {
         let Some(value) = value else { continue };
-        let value = HeaderValue::try_from(value)
+        // From bytes, since a file's name in `Content-Disposition` need not be ASCII.
+        let value = HeaderValue::try_from(value.into_bytes())
             .map_err(|_| s3_error!(InvalidArgument, "{name} is not a header value."))?;
         headers.insert(name, value);
     }
@@ -297,11 +298,13 @@ mod tests {
         }
         let overrides = ResponseOverrides {
             media_type: Some("text/html".into()),
+            disposition: Some("inline; filename=Öl.txt".into()),
             expires: Some(timestamp(WallTime(784_111_777_999))),
             ..Default::default()
         };
         let headers = response_headers(&attributes, overrides, None).expect("valid");
         assert_eq!(headers["content-type"], "text/html");
+        assert_eq!(headers["content-disposition"], "inline; filename=Öl.txt");
         assert_eq!(headers["expires"], "Sun, 06 Nov 1994 08:49:37 GMT");
         assert!(!headers.contains_key("x-amz-checksum-crc32"));
         let overrides = ResponseOverrides {

@@ -54,7 +54,7 @@ impl Request {
             }
             let header = HeaderName::try_from(&name)
                 .ok()
-                .zip(HeaderValue::try_from(value).ok());
+                .zip(HeaderValue::try_from(value.as_bytes()).ok());
             let (header, value) = header.ok_or_else(|| {
                 s3_error!(
                     InvalidArgument,
@@ -187,7 +187,7 @@ impl Request {
     pub(crate) fn example(uri: &str, headers: &[(&str, &str)]) -> Self {
         let mut request = http::Request::get(uri);
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         let (parts, ()) = request.body(()).expect("a request").into_parts();
         Self::new(String::new(), parts, &Domains::default(), false)

@@ -50,7 +50,9 @@ impl WithHeaders for Response {
     }
 
     fn with(mut self, name: impl IntoHeaderName, value: Option<impl ToString>) -> Self {
-        if let Some(Ok(value)) = value.map(|value| HeaderValue::try_from(value.to_string())) {
+        if let Some(Ok(value)) =
+            value.map(|value| HeaderValue::try_from(value.to_string().into_bytes()))
+        {
             self.headers_mut().insert(name, value);
         }
         self

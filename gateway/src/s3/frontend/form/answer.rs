@@ -75,7 +75,7 @@ impl FormAnswer {
             let xml = HeaderValue::from_static("application/xml");
             headers.insert(header::CONTENT_TYPE, xml);
         }
-        if let Ok(location) = HeaderValue::try_from(location) {
+        if let Ok(location) = HeaderValue::try_from(location.into_bytes()) {
             headers.insert(header::LOCATION, location);
         }
         *response.status_mut() = status;
