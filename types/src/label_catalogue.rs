@@ -415,12 +415,17 @@ fn is_name_char(char: char) -> bool {
     }
     // Letters with these marks exist as one character, too. Two names would look the same.
     let is_split_letter = ('\u{300}'..='\u{36f}').contains(&char);
-    // `escape_debug` leaves marks as they are unless they come first, and escapes what is invisible.
-    let is_mark = || {
-        let after_letter: String = ['a', char].iter().collect();
-        let escapes = char.escape_debug().count() > 1;
-        escapes && after_letter.escape_debug().count() == 2
-    };
     let is_typographic = "\u{2019}\u{2010}\u{2011}\u{2013}".contains(char);
-    char.is_alphanumeric() || is_typographic || !is_split_letter && is_mark()
+    char.is_alphanumeric() || is_typographic || !is_split_letter && crate::wording::is_mark(char)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_have_the_marks_of_their_script() {
+        assert!("गुप्त ลับที่สุด".chars().all(is_name_char));
+        assert!(!"\u{301}\u{200c}\u{202e}".chars().any(is_name_char));
+    }
 }

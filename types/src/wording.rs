@@ -1,5 +1,7 @@
 //! Counts and lists in messages for people.
 
+use icu_properties::props::{BinaryProperty, EnumeratedProperty, GeneralCategory, GraphemeExtend};
+
 /// `1 disk`, `2 disks`.
 pub fn plural(count: u64, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
@@ -16,14 +18,19 @@ pub fn short_list(items: impl ExactSizeIterator<Item: ToString>, named: usize) -
 
 /// A name as people know it. Only characters that cannot be seen, or that steer a terminal, are escaped.
 pub fn printable(name: &str) -> String {
-    const PLAIN: [char; 3] = ['\'', '"', '\\'];
     let mut shown = String::with_capacity(name.len());
-    for part in name.split_inclusive(PLAIN) {
-        let text = part.trim_end_matches(PLAIN);
-        shown.extend(text.escape_debug());
-        shown.push_str(&part[text.len()..]);
+    for char in name.chars() {
+        match "'\"\\".contains(char) || is_mark(char) && !shown.is_empty() {
+            true => shown.push(char),
+            false => shown.extend(char.escape_debug()),
+        }
     }
     shown
+}
+
+/// Whether it is drawn on the character before it, as accents and many vowels of Indic scripts are.
+pub(crate) fn is_mark(char: char) -> bool {
+    GraphemeExtend::for_char(char) && GeneralCategory::for_char(char) != GeneralCategory::Format
 }
 
 #[cfg(test)]
@@ -35,6 +42,7 @@ mod tests {
         let known = "O'Brien\\\"Cafe\u{301}\"";
         assert_eq!(printable(known), known);
         assert_eq!(printable("a\n\u{1b}'\u{202e}"), r"a\n\u{1b}'\u{202e}");
+        assert_eq!(printable("\u{301}a\u{200c}"), r"\u{301}a\u{200c}");
     }
 
     #[test]

@@ -75,7 +75,10 @@ pub(super) fn print(
             true => String::new(),
             false => format!("  (only {})", what.join(" and ")),
         };
-        write_line(&format!("{change:7}  {}{only}", key.escape_debug()))
+        write_line(&format!(
+            "{change:7}  {}{only}",
+            types::wording::printable(&key)
+        ))
     })
 }
 

@@ -309,5 +309,5 @@ impl Source<'_> {
 
 /// Names the object in an error. The caller may list it.
 pub(super) fn about(key: &ObjectKey, error: S3Error) -> S3Error {
-    prefixed(key.as_str().escape_debug(), error)
+    prefixed(types::wording::printable(key.as_str()), error)
 }

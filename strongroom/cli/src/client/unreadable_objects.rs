@@ -38,7 +38,7 @@ pub fn object_name(
     } else {
         ""
     };
-    format!("{bucket}/{}{kind}", key.as_str().escape_debug())
+    format!("{bucket}/{}{kind}", types::wording::printable(key.as_str()))
 }
 
 /// A line for each of the first objects, each after a line break.

@@ -176,7 +176,10 @@ fn uses_text(name: &str, objects: &[(BucketName, ObjectKey)]) -> String {
         count => format!("{count} objects could never be read again without the key {name}:"),
     }];
     for (bucket, key) in objects.iter().take(MAX_NAMED) {
-        lines.push(format!("  {bucket}/{}", key.as_str().escape_debug()));
+        lines.push(format!(
+            "  {bucket}/{}",
+            types::wording::printable(key.as_str())
+        ));
     }
     if objects.len() > MAX_NAMED {
         let more = objects.len() - MAX_NAMED;
