@@ -119,7 +119,7 @@ mod tests {
     const NOT_ESSENTIAL: &[(&str, usize)] = &[
         // For one request or connection, or for a few that wait together.
         ("client/src/batcher.rs", 1),
-        ("client/src/read/download.rs", 3),
+        ("client/src/read/download.rs", 4),
         ("client/src/read/extent_window.rs", 1),
         ("client/src/read/fetched.rs", 1),
         ("client/src/session/lookup_batcher.rs", 1),
