@@ -100,6 +100,8 @@ class Cluster:
 
     def used_seconds(self) -> float:
         """The processor time of all its threads. This is Linux's `clock_getcpuclockid`."""
+        # The clock lacks the last milliseconds of a thread that still runs.
+        time.sleep(0.001)
         return time.clock_gettime(~self.server.pid << 3 | 2)
 
     @contextlib.contextmanager

@@ -35,6 +35,8 @@ Measured = dict[Story, dict[str, Samples]]
 
 HIGHEST_RATIO = 2
 CAUSE_ROUNDS = 2
+LEAST_SECONDS = 20e-6
+"""Less than any request costs. Some commands ask the cluster nothing."""
 MODULES = (s3_jobs, iam_jobs, command_jobs, transfer_jobs, package_jobs)
 STORIES: dict[str, Story] = {it.__name__: it for module in MODULES for it in module.STORIES}
 TURNS = itertools.count()
@@ -52,7 +54,8 @@ class Row:
 
     @property
     def ratio(self) -> float:
-        return self.grown / self.base / (FACTOR if self.each else 1)
+        rise = max(self.grown, LEAST_SECONDS) / max(self.base, LEAST_SECONDS)
+        return rise / (FACTOR if self.each else 1)
 
     def causes(self) -> str:
         """The dimensions that add at least a quarter of the rise, the largest first."""
