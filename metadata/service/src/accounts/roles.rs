@@ -1,7 +1,7 @@
 //! Roles. Their texts are sealed like policies.
 
 use super::Accounts;
-use super::users::{cluster, owned_by, random_user_id};
+use super::users::{cluster, random_user_id};
 use bytes::Bytes;
 use messages::accounts::{Selection, is_user_name};
 use messages::metadata::MetadataError;
@@ -63,9 +63,8 @@ impl Accounts {
             }
             PolicyChange::RemoveRole { name } => {
                 let id = self.role_row(&name).await?.id;
-                let owner = id.clone();
                 // As for users, a bucket can appear in between: see `accounts.rs`.
-                let owned = self.core.read(move |store| owned_by(store, &owner)).await?;
+                let owned = self.core.owned_buckets(id.clone()).await?;
                 if !owned.is_empty() {
                     return Err(MetadataError::PolicyRefused(PolicyRefusal::RoleOwnsBuckets));
                 }

@@ -29,12 +29,12 @@ use metadata_state::queries::policies::{AppliedPolicy, policies_for_user};
 use metadata_state::reply::{Refusal, Reply, not_approved};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    ACCESS_KEYS, AccessKeyRow, BUCKETS, DISCLOSED_KEYS, TableKey, USER_KEYS, USERS,
+    ACCESS_KEYS, AccessKeyRow, DISCLOSED_KEYS, TableKey, USER_KEYS, USERS,
 };
 use seal::access_key::{AccessKeyContext, random_access_key};
 use std::time::Duration;
 use types::codec;
-use types::id::{BucketId, NodeId, TenantId};
+use types::id::{NodeId, TenantId};
 
 /// Most disclosures that are remembered.
 const MAX_REMEMBERED_DISCLOSURES: usize = 100_000;
@@ -99,8 +99,7 @@ impl Accounts {
     /// # Errors
     /// When the service does not answer. Some buckets have changed then, and another call changes the rest.
     pub async fn change_owner(&self, from: String, to: String) -> Result<usize, MetadataError> {
-        let owner = from.clone();
-        let owned = self.core.read(move |store| owned_by(store, &owner)).await?;
+        let owned = self.core.owned_buckets(from.clone()).await?;
         for bucket in &owned {
             let change = NamespaceCommand::ChangeOwner {
                 bucket: *bucket,
@@ -131,17 +130,9 @@ impl Accounts {
 
     pub(crate) async fn remove_user(&self, name: String) -> Result<(), MetadataError> {
         let asked = name.clone();
-        let (user, buckets) = self
-            .core
-            .read(move |store| {
-                let Some(row) = USERS.get(store, &asked)? else {
-                    return Ok(Err(MetadataError::NoSuchUser));
-                };
-                let buckets = owned_by(store, &row.user.id)?;
-                Ok(Ok((row.user, buckets)))
-            })
-            .await??;
-        if !buckets.is_empty() {
+        let row = self.core.read_few(move |store| USERS.get(store, &asked));
+        let user = row.await?.ok_or(MetadataError::NoSuchUser)?.user;
+        if !self.core.owned_buckets(user.id.clone()).await?.is_empty() {
             return Err(MetadataError::UserInUse);
         }
         let remove = ClusterCommand::RemoveUser { name, id: user.id };
@@ -386,15 +377,4 @@ fn key_and_user(store: &Store, id: &String) -> Result<Option<SealedCredential>, 
     let row = USERS.get(store, &key.user)?.ok_or(StoreError::Damaged)?;
     let policies = policies_for_user(store, &key.user)?;
     Ok(Some((key, row.user, secret, policies)))
-}
-
-pub(super) fn owned_by(store: &Store, owner: &str) -> Result<Vec<BucketId>, StoreError> {
-    let mut owned = Vec::new();
-    for row in BUCKETS.scan(store, &[]) {
-        let bucket = row?.1.bucket;
-        if bucket.owner == owner {
-            owned.push(bucket.id);
-        }
-    }
-    Ok(owned)
 }

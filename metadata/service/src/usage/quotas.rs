@@ -37,7 +37,8 @@ impl Usage {
     }
 
     pub(crate) async fn tenant_usages(&self) -> Result<Vec<TenantUsage>, MetadataError> {
-        self.core.read(tenant_usages).await
+        let buckets = self.core.bucket_counts().await?;
+        self.core.read(|store| tenant_usages(store, buckets)).await
     }
 
     /// Whether an object of this size would be accepted now.
@@ -133,12 +134,11 @@ fn is_tenant(store: &Store, tenant: TenantId) -> Result<bool, StoreError> {
     Ok(found.transpose()?.is_some())
 }
 
-/// All tenants, by number.
-fn tenant_usages(store: &Store) -> Result<Vec<TenantUsage>, StoreError> {
-    let mut buckets: BTreeMap<TenantId, u64> = BTreeMap::new();
-    for row in BUCKETS.scan(store, &[]) {
-        *buckets.entry(row?.1.bucket.tenant).or_default() += 1;
-    }
+/// All tenants, by number. `buckets` counts those of each.
+fn tenant_usages(
+    store: &Store,
+    mut buckets: BTreeMap<TenantId, u64>,
+) -> Result<Vec<TenantUsage>, StoreError> {
     for row in USERS.scan(store, &[]) {
         buckets.entry(row?.1.user.tenant).or_default();
     }

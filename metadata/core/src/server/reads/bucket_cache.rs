@@ -18,11 +18,11 @@ use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::store::{RowChange, RowObserver, Store};
 use metadata_state::tables::{BUCKETS, BucketRow, DATASETS, KEKS, ReadKey};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 use types::name::BucketName;
-use types::{BucketId, Label, codec};
+use types::{BucketId, Label, TenantId, codec};
 
 /// Buckets whose names are remembered. Then all are forgotten, and read again.
 const MAX_NAMES: usize = 10_000;
@@ -202,15 +202,45 @@ impl Core {
 
     /// A page of an owner's buckets. Linearizable.
     pub async fn list_buckets(&self, query: ListBuckets) -> Result<Vec<Bucket>, MetadataError> {
+        let page = self.read_index(move |index| index.page(&query)).await?;
+        Ok(page.into_iter().map(Arc::unwrap_or_clone).collect())
+    }
+
+    /// The buckets with this `Bucket::owner`. Linearizable.
+    pub async fn owned_buckets(&self, owner: String) -> Result<Vec<BucketId>, MetadataError> {
+        self.read_index(move |index| {
+            let owned = index.all().filter(|bucket| bucket.owner == owner);
+            owned.map(|bucket| bucket.id).collect()
+        })
+        .await
+    }
+
+    /// How many buckets each tenant has. Linearizable.
+    pub async fn bucket_counts(&self) -> Result<BTreeMap<TenantId, u64>, MetadataError> {
+        self.read_index(|index| {
+            let mut counts = BTreeMap::new();
+            for bucket in index.all() {
+                *counts.entry(bucket.tenant).or_default() += 1;
+            }
+            counts
+        })
+        .await
+    }
+
+    /// Completes the index first.
+    async fn read_index<T: Send + 'static>(
+        &self,
+        read: impl Fn(&BucketIndex) -> T + Clone + Send + 'static,
+    ) -> Result<T, MetadataError> {
         loop {
-            let (cache, query) = (Arc::clone(&self.buckets), query.clone());
-            let read = move |store: &Store| {
+            let (cache, read) = (Arc::clone(&self.buckets), read.clone());
+            let step = move |store: &Store| {
                 let mut index = cache.index.lock();
                 index.fill(store)?;
-                Ok(index.page(&query))
+                Ok(index.is_complete().then(|| read(&index)))
             };
-            if let Some(page) = self.read_to_keep(read).await? {
-                return Ok(page.into_iter().map(Arc::unwrap_or_clone).collect());
+            if let Some(found) = self.read_to_keep(step).await? {
+                return Ok(found);
             }
         }
     }

@@ -68,11 +68,15 @@ impl BucketIndex {
         }
     }
 
-    /// `None`: the index is not complete.
-    pub(super) fn page(&self, query: &ListBuckets) -> Option<Vec<Arc<Bucket>>> {
-        if self.unread.is_some() {
-            return None;
-        }
+    pub(super) fn is_complete(&self) -> bool {
+        self.unread.is_none()
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Bucket> {
+        self.buckets.values().map(Arc::as_ref)
+    }
+
+    pub(super) fn page(&self, query: &ListBuckets) -> Vec<Arc<Bucket>> {
         let after = query.after.as_deref().unwrap_or_default();
         let first = after.max(&query.prefix).to_owned();
         let owner = query.owner.clone();
@@ -91,7 +95,7 @@ impl BucketIndex {
             }
             page.push(Arc::clone(bucket));
         }
-        Some(page)
+        page
     }
 
     fn insert(&mut self, bucket: Bucket) {
