@@ -63,6 +63,7 @@
 //! 10      ticks record the date, and a retention also lasts until its date; lifecycle rules note when they were set
 //!         rows are compact; small blobs may have even shards; the catalogue of the copy on the disks may have parts
 //! 11      audit trails are kept on the data disks, under keys that the rows have
+//!         members are also stored by their group, and holders by their attached policy
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -250,6 +251,8 @@ pub const TRAILS_ON_DISKS: u32 = 11;
 pub const MARKS: u32 = 11;
 /// Destroyed mirrors and data set versions are not taken again.
 pub const DESTROYED_SOURCES: u32 = 11;
+/// Members are also stored by their group, and holders by their attached policy.
+pub const REVERSED_PAIRS: u32 = 11;
 
 /// The level of the cluster half.
 ///

@@ -14,6 +14,7 @@
 //! | [`command`], [`reply`] | what the log holds, and what applying it answers |
 //! | [`feature_level`] | which commands and rows the cluster may use |
 //! | `id_counters` | which ids a counter has issued |
+//! | `pairs` | tables that are looked up from both ends |
 //! | [`queries`] | read-only views of the rows |
 //! | [`mod@apply`] | what each command does to the rows |
 //! | [`placement`] | planners: which disk holds which slot |
@@ -33,6 +34,7 @@ pub mod checksum;
 pub mod command;
 pub mod feature_level;
 mod id_counters;
+mod pairs;
 pub mod placement;
 pub mod queries;
 #[cfg(test)]

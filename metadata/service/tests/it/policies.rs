@@ -22,10 +22,14 @@ const ELSEWHERE: TenantId = TenantId::new(8);
 
 /// Users alice and bob of one tenant and eve of another, each with a key.
 async fn service() -> Service {
+    service_at(KNOWN).await
+}
+
+async fn service_at(level: u32) -> Service {
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
     let config = ServerConfig::new(profile());
     let machine = Machine::new();
-    machine.apply(Command::Raise(RaiseLevel { level: KNOWN }));
+    machine.apply(Command::Raise(RaiseLevel { level }));
     let service = MetadataServer::start(MemoryLog(machine, Outage::default()), keys, config);
     for (name, tenant) in [("alice", TENANT), ("bob", TENANT), ("eve", ELSEWHERE)] {
         service.add_user(name.to_owned(), tenant).await.unwrap();
@@ -233,6 +237,54 @@ async fn later_users_inherit_nothing() {
             .count(),
         0
     );
+}
+
+/// A group with a member and an attached policy stay until their user goes, at whichever level either happens.
+#[tokio::test]
+async fn what_is_in_use_stays_across_a_raise() {
+    for (first, later) in [(10, 10), (10, KNOWN), (KNOWN, KNOWN)] {
+        let service = service_at(first).await;
+        let tenant = PolicyHolder::Tenant(TENANT);
+        for change in [
+            add_group("team"),
+            member("team", "alice", true),
+            member("team", "bob", true),
+            set(tenant.clone(), "all", "C"),
+            attach(user("alice"), "all", true),
+        ] {
+            service.change_policies(change).await.unwrap();
+        }
+        let raise = Command::Raise(RaiseLevel { level: later });
+        service.memory_log().0.apply(raise);
+        assert_eq!(
+            service.groups(None).await.unwrap()[0].members,
+            ["alice", "bob"]
+        );
+        service
+            .change_policies(member("team", "bob", false))
+            .await
+            .unwrap();
+        let remove_both = async || {
+            let name = "team".to_owned();
+            let group = PolicyChange::RemoveGroup { name };
+            let policy = PolicyChange::SetPolicy {
+                holder: tenant.clone(),
+                name: "all".to_owned(),
+                document: None,
+            };
+            [
+                service.change_policies(group).await,
+                service.change_policies(policy).await,
+            ]
+        };
+        let refusals = [PolicyRefusal::GroupInUse, PolicyRefusal::PolicyAttached];
+        assert_eq!(
+            remove_both().await,
+            refusals.map(|it| Err(MetadataError::PolicyRefused(it)))
+        );
+        service.remove_user("alice".to_owned()).await.unwrap();
+        assert_eq!(remove_both().await, [Ok(()), Ok(())]);
+    }
 }
 
 /// A user cannot be in more groups than allowed, so that its documents stay short.

@@ -3,11 +3,11 @@
 use super::cluster::revoked_operators;
 use super::{ApplyError, ApplyResult};
 use crate::command::RaiseLevel;
-use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
+use crate::{feature_level, pairs};
 
 /// Raises the level in both halves. A half that is already there stays as it is.
 pub(super) fn raise(txn: &mut Txn<'_>, raise: RaiseLevel) -> ApplyResult {
@@ -17,6 +17,7 @@ pub(super) fn raise(txn: &mut Txn<'_>, raise: RaiseLevel) -> ApplyResult {
         return Err(StoreError::Later { level, known }.into());
     }
     if level > feature_level::of_cluster(txn)? {
+        pairs::prepare_for_level(txn, level)?;
         CLUSTER_LEVEL.put(txn, &(), &level);
         revoked_operators::forget_requests(txn)?;
     }

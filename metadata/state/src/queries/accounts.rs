@@ -1,11 +1,11 @@
 //! The part of a list of accounts that a caller has selected. Only the rows of that part are read.
 
+use crate::pairs::MEMBERSHIPS;
 use crate::queries::policies::groups_of;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    GROUP_MEMBERS, POLICIES, PolicyRow, ROLES, ReadKey, RoleRow, Table, TableKey, USER_GROUPS,
-    USERS,
+    POLICIES, PolicyRow, ROLES, ReadKey, RoleRow, Table, TableKey, USER_GROUPS, USERS,
 };
 use messages::accounts::{Selection, User};
 use messages::policies::{PolicyHolder, UserGroup};
@@ -50,12 +50,8 @@ pub fn groups(rows: &impl Rows, only: Option<&Selection>) -> Result<Vec<UserGrou
         }
         None | Some(Selection::Named(_)) => {
             let found = named(only)?;
-            members.extend(found.iter().map(|(name, _)| (name.clone(), Vec::new())));
-            for row in GROUP_MEMBERS.entries(rows, &[]) {
-                let ((user, group), ()) = row?;
-                if let Some(users) = members.get_mut(&group) {
-                    users.push(user);
-                }
+            for (user, group) in MEMBERSHIPS.with_names(rows, found.iter().map(|(name, _)| name))? {
+                members.entry(group).or_default().push(user);
             }
             found
         }

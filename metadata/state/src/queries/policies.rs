@@ -1,5 +1,6 @@
 //! Which policies apply to a user or role.
 
+use crate::pairs::ATTACHMENTS;
 use crate::queries::accounts::own_policies;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
@@ -114,13 +115,10 @@ pub fn attachments_of(
     policies: impl IntoIterator<Item = String>,
 ) -> Result<BTreeMap<String, Vec<PolicyHolder>>, StoreError> {
     let policies = policies.into_iter();
-    let mut attached: BTreeMap<_, _> = policies.map(|name| (name, Vec::new())).collect();
-    for row in ATTACHED_POLICIES.entries(rows, &[]) {
-        let ((holder, policy), ()) = row?;
-        if let Some(holders) = attached.get_mut(&policy)
-            && policy_holder(rows, &holder)?.is_some_and(|(_, own)| own == tenant)
-        {
-            holders.push(holder);
+    let mut attached: BTreeMap<_, Vec<_>> = policies.map(|name| (name, Vec::new())).collect();
+    for (holder, policy) in ATTACHMENTS.with_names(rows, attached.keys())? {
+        if policy_holder(rows, &holder)?.is_some_and(|(_, own)| own == tenant) {
+            attached.entry(policy).or_default().push(holder);
         }
     }
     Ok(attached)

@@ -119,6 +119,7 @@ pub fn restore_rows(
     };
     INCARNATION.put(txn, &(), &incarnation);
     NAMESPACE_INCARNATION.put(txn, &(), &incarnation);
+    crate::pairs::prepare_for_level(txn, feature_level::KNOWN)?;
     // An earlier build would issue ids of incarnation 0.
     CLUSTER_LEVEL.put(txn, &(), &feature_level::KNOWN);
     NAMESPACE_LEVEL.put(txn, &(), &feature_level::KNOWN);

@@ -151,6 +151,10 @@ pub const POLICIES: Table<(PolicyHolder, String), PolicyRow> = Table::new(0x1e, 
 /// Policies of the tenant that are attached to a user, group or role, by their name.
 pub const ATTACHED_POLICIES: Table<(PolicyHolder, String), ()> =
     Table::new(0x1f, "attached policies");
+/// The pairs of [`GROUP_MEMBERS`] the other way round.
+pub const MEMBERS_BY_GROUP: Table<(String, String), ()> = Table::new(0x1a, "members by group");
+/// The pairs of [`ATTACHED_POLICIES`] the other way round.
+pub const POLICY_HOLDERS: Table<(String, PolicyHolder), ()> = Table::new(0x1b, "policy holders");
 /// Roles, by name.
 pub const ROLES: Table<String, RoleRow> = Table::new(0x21, "roles");
 

@@ -124,6 +124,13 @@ pub(super) fn rows(g: &mut Samples) {
         &("ada".to_owned(), name()),
         &(),
     );
+    g.check_row(
+        "member by group",
+        &MEMBERS_BY_GROUP,
+        &(name(), "ada".to_owned()),
+        &(),
+    );
+    g.check_row("policy holder", &POLICY_HOLDERS, &(name(), user()), &());
     let policy = PolicyRow {
         sealed: Bytes::from_static(b"sealed policy"),
         length: 60,

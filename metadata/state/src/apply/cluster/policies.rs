@@ -10,13 +10,12 @@ use crate::apply::level_checks::require_cluster_level;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{PolicyCommand, SealedPolicy};
 use crate::feature_level;
+use crate::pairs::{ATTACHMENTS, MEMBERSHIPS};
 use crate::queries::policies::{attachments_of, groups_of, policies_of, policy_holder};
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use crate::tables::{
-    ATTACHED_POLICIES, GROUP_MEMBERS, POLICIES, PolicyRow, USER_GROUPS, USERS, UserGroupRow,
-};
+use crate::tables::{ATTACHED_POLICIES, POLICIES, PolicyRow, USER_GROUPS, USERS, UserGroupRow};
 use messages::metadata::WallTime;
 use messages::policies::{
     MAX_GROUP_POLICY_BYTES, MAX_GROUPS_OF_USER, MAX_TENANT_POLICY_BYTES, MAX_USER_GROUPS,
@@ -78,7 +77,7 @@ pub(in crate::apply) fn apply(
 /// Removes what refers to a user that is removed. A later user may have the same name.
 pub(crate) fn forget_user(txn: &mut Txn<'_>, name: &String) -> Result<(), StoreError> {
     for group in groups_of(txn, name)? {
-        GROUP_MEMBERS.delete(txn, &(name.clone(), group));
+        MEMBERSHIPS.set(txn, &(name.clone(), group), false)?;
     }
     forget_share(txn, &ShareHolder::User(name.clone()))?;
     forget_policies(txn, &PolicyHolder::User(name.clone()))
@@ -112,12 +111,7 @@ fn add_group(txn: &mut Txn<'_>, name: &String, row: &UserGroupRow) -> ApplyResul
 fn remove_group(txn: &mut Txn<'_>, name: &String) -> ApplyResult {
     let holder = PolicyHolder::Group(name.clone());
     existing(txn, &holder)?;
-    let mut in_use = !policies_of(txn, &holder)?.is_empty();
-    for row in GROUP_MEMBERS.entries(txn, &[]) {
-        let ((_, group), ()) = row?;
-        in_use |= group == *name;
-    }
-    if in_use {
+    if !policies_of(txn, &holder)?.is_empty() || !MEMBERSHIPS.with_names(txn, [name])?.is_empty() {
         return Err(refused(PolicyRefusal::GroupInUse));
     }
     USER_GROUPS.delete(txn, name);
@@ -132,14 +126,14 @@ fn set_member(txn: &mut Txn<'_>, group: &String, user: &String, member: bool) ->
     }
     let key = (user.clone(), group.clone());
     if !member {
-        GROUP_MEMBERS.delete(txn, &key);
+        MEMBERSHIPS.set(txn, &key, false)?;
         return Ok(Reply::Done);
     }
     let groups = groups_of(txn, user)?;
     if !groups.contains(group) && groups.len() >= MAX_GROUPS_OF_USER {
         return Err(refused(PolicyRefusal::TooManyMemberships));
     }
-    GROUP_MEMBERS.put(txn, &key, &());
+    MEMBERSHIPS.set(txn, &key, true)?;
     Ok(Reply::Done)
 }
 
@@ -197,9 +191,9 @@ fn attach(txn: &mut Txn<'_>, holder: &PolicyHolder, policy: &str, attached: bool
         (true, true) => {}
         (true, false) => {
             check_length(txn, holder, 0, managed.length)?;
-            ATTACHED_POLICIES.put(txn, &key, &());
+            ATTACHMENTS.set(txn, &key, true)?;
         }
-        (false, true) => ATTACHED_POLICIES.delete(txn, &key),
+        (false, true) => ATTACHMENTS.set(txn, &key, false)?,
         (false, false) => return Err(refused(PolicyRefusal::NoSuchPolicy)),
     }
     Ok(Reply::Done)

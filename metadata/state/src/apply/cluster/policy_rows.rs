@@ -1,11 +1,12 @@
 //! What commands about policies and about roles have in common.
 
 use crate::apply::ApplyError;
+use crate::pairs::ATTACHMENTS;
 use crate::queries::policies::policies_of;
 use crate::reply::Refusal;
 use crate::store::StoreError;
 use crate::store::txn::Txn;
-use crate::tables::{ATTACHED_POLICIES, POLICIES};
+use crate::tables::POLICIES;
 use messages::policies::{PolicyHolder, PolicyRefusal};
 
 pub(super) fn refused(refusal: PolicyRefusal) -> ApplyError {
@@ -17,7 +18,7 @@ pub(crate) fn forget_policies(txn: &mut Txn<'_>, holder: &PolicyHolder) -> Resul
     for policy in policies_of(txn, holder)? {
         let key = (holder.clone(), policy.name);
         match policy.attached {
-            true => ATTACHED_POLICIES.delete(txn, &key),
+            true => ATTACHMENTS.set(txn, &key, false)?,
             false => POLICIES.delete(txn, &key),
         }
     }
