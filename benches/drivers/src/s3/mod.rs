@@ -212,7 +212,9 @@ fn start(
         Kind::Streams => (0, &["read_cache_mib = 0"]),
         _ => (default_cache_mib(), &[]),
     };
-    let deployed = |name: &str, program| Server::deployed_with(name, program, gateway_keys, &[]);
+    // Earlier releases have the audit off by default.
+    let deployed =
+        |name: &str, program| Server::deployed_with(name, program, gateway_keys, &["audit = true"]);
     let mut servers = Vec::new();
     if options.wants(STRONGROOM) {
         servers.push(deployed(STRONGROOM, &programs.strongroom)?);
