@@ -23,7 +23,7 @@
 //! | 120 operations in a disk's ring | 120 000 IOPS | a faster disk answers sooner |
 //!
 //! While nothing is short, a download takes no exclusive lock of ours that all its disk requests share. These locks remain,
-//! and their cost on many cores is not known:
+//! and their cost on many cores is not known. With 64 workers on two cores, none has a thousandth of the time:
 //! - for the process: tokio's timers (each disk request); the MD5 queue (each 256 KiB); idle chunk buffers, the choice of a
 //!   group and chunk ids (each chunk); known keys and buckets, and the next lookup or commit call (each request);
 //! - for a user or tenant: its rate limit, if it has one (each piece of a transfer);
