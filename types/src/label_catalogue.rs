@@ -9,6 +9,7 @@
 //! 2 compartments 3,5 released to 7`, or the number of an entry that has no name.
 
 use crate::label::{Label, ParseLabelError};
+use crate::wording::{is_mark, printable};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -191,7 +192,10 @@ impl LabelCatalogue {
         }
         for word in entry.words() {
             if let Some(other) = self.words.get(&(*kind, word.clone())) {
-                return Err(format!("{word:?} is already a name of {kind} {other}"));
+                return Err(format!(
+                    "\"{}\" is already a name of {kind} {other}",
+                    printable(&word)
+                ));
             }
         }
         match &entry.colour {
@@ -312,7 +316,7 @@ impl LabelCatalogue {
             true => self.malformed(),
             false => ParseNamesError::Unknown {
                 kind,
-                name: word.to_uppercase().escape_debug().to_string(),
+                name: printable(&word.to_uppercase()),
             },
         }
     }
@@ -416,7 +420,7 @@ fn is_name_char(char: char) -> bool {
     // Letters with these marks exist as one character, too. Two names would look the same.
     let is_split_letter = ('\u{300}'..='\u{36f}').contains(&char);
     let is_typographic = "\u{2019}\u{2010}\u{2011}\u{2013}".contains(char);
-    char.is_alphanumeric() || is_typographic || !is_split_letter && crate::wording::is_mark(char)
+    char.is_alphanumeric() || is_typographic || !is_split_letter && is_mark(char)
 }
 
 #[cfg(test)]

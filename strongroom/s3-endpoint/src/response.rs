@@ -131,13 +131,9 @@ pub fn element(document: &str, name: &str) -> Option<String> {
 
 /// A store's text, in which nothing steers a terminal, begins a line or changes the direction of writing.
 fn shown(text: &str) -> String {
-    let (mut shown, mut chars) = (String::new(), text.chars());
-    for c in chars.by_ref().take(MAX_SHOWN_CHARS) {
-        match c {
-            '"' | '\'' | '\\' => shown.push(c),
-            _ => shown.extend(c.escape_debug()),
-        }
-    }
+    let mut chars = text.chars();
+    let start = String::from_iter(chars.by_ref().take(MAX_SHOWN_CHARS));
+    let mut shown = types::wording::printable(&start);
     shown.extend(chars.next().map(|_| '…'));
     shown
 }
