@@ -43,6 +43,14 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
+/// The allocator returns freed memory after a delay, but only while it is busy. An idle server would keep its peak.
+fn return_idle_memory() -> ! {
+    loop {
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        mimalloc::collect(false);
+    }
+}
+
 #[derive(Parser)]
 #[command(
     name = "strongroom",
@@ -233,6 +241,11 @@ fn parse(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error
 
 fn run(command: Command) -> Result<Exit> {
     setup_commands::keys::crypto::require_fips()?;
+    if let Command::Dev(_) | Command::Metadata(_) | Command::Storage(_) | Command::Gateway(_) =
+        command
+    {
+        std::thread::spawn(return_idle_memory);
+    }
     let result = match command {
         Command::Dev(options) => server::dev::run(*options),
         Command::Init(options) => setup_commands::servers::init::run(options),
