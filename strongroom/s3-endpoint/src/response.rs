@@ -117,7 +117,7 @@ impl S3Refusal {
 /// Reads an XML document. The parser's errors quote the document.
 pub fn parse_document<T: DeserializeOwned>(document: &[u8]) -> Result<T> {
     quick_xml::de::from_reader(document).map_err(|error| {
-        let error = shown(&error.to_string());
+        let error = shown(&format!("{:#}", anyhow!(error)));
         anyhow!("the answer is not the expected document: {error}")
     })
 }
