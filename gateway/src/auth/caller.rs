@@ -7,7 +7,7 @@
 use crate::auth::decision::{Clearance, Standing};
 use crate::auth::user_policies;
 use messages::accounts::{AccessKeyState, Credential};
-use messages::metadata::{Bucket, WallTime};
+use messages::metadata::{Bucket, ListBuckets, WallTime};
 use messages::origin::RequestOrigin;
 use messages::roles::{Claims, SessionCredential};
 use policy::{Policy, Principal};
@@ -230,6 +230,18 @@ impl Caller {
     /// Whether the user owns a bucket.
     pub(crate) fn owns(&self, bucket: &Bucket) -> bool {
         bucket.tenant == self.tenant && bucket.owner == self.user
+    }
+
+    /// The query for all buckets that the user owns and may see.
+    pub(crate) fn own_buckets(&self) -> ListBuckets {
+        ListBuckets {
+            tenant: self.tenant,
+            owner: self.user.clone(),
+            label: self.label.clone(),
+            prefix: String::new(),
+            after: None,
+            limit: u32::MAX,
+        }
     }
 
     /// As [`Requester::select_bucket`].

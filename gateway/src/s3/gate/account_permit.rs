@@ -40,12 +40,10 @@ impl AccountPermit {
         limit: u32,
     ) -> S3Result<Vec<Bucket>> {
         let query = ListBuckets {
-            tenant: self.caller.tenant(),
-            owner: self.caller.id().to_owned(),
-            label: self.caller.label().clone(),
             prefix: prefix.to_owned(),
             after: after.map(str::to_owned),
             limit,
+            ..self.caller.own_buckets()
         };
         let listed = self.asker.scope(self.asker.client().list_buckets(query));
         let mut listed = listed.await.map_err(ToS3::to_s3)?;

@@ -170,8 +170,8 @@ impl Permit<Whole> {
         };
         let mut listable = Vec::new();
         if let ResolveStep::Begin(_) = step {
-            let all = self.asker.scope(self.asker.client().buckets()).await;
-            for bucket in all.map_err(ToS3::to_s3)? {
+            let own = self.asker.client().list_buckets(caller.own_buckets());
+            for bucket in self.asker.scope(own).await.map_err(ToS3::to_s3)? {
                 let id = bucket.id;
                 if caller.owns(&bucket)
                     && self.requester().clearance(&bucket) != Clearance::Hidden

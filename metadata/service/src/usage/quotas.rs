@@ -19,8 +19,7 @@ use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    BUCKET_USAGE, BUCKETS, LIFECYCLES, TENANT_USAGE, TenantUsageRow, USAGE_COUNT, USERS,
-    UsageCountRow,
+    BUCKET_USAGE, LIFECYCLES, TENANT_USAGE, TenantUsageRow, USAGE_COUNT, USERS, UsageCountRow,
 };
 use std::collections::BTreeMap;
 use types::id::TenantId;
@@ -77,11 +76,9 @@ impl Usage {
 
     /// A tenant exists if it has users, buckets or a quota. These are in both halves, so no command can check it.
     pub(super) async fn require_tenant(&self, tenant: TenantId) -> Result<(), MetadataError> {
-        match self
-            .core
-            .read(move |store| is_tenant(store, tenant))
-            .await?
-        {
+        let has_buckets = self.core.bucket_counts().await?.contains_key(&tenant);
+        let is_known = move |store: &Store| has_usage_or_users(store, tenant);
+        match has_buckets || self.core.read(is_known).await? {
             true => Ok(()),
             false => Err(MetadataError::NoSuchTenant),
         }
@@ -121,17 +118,16 @@ fn bucket_usage(store: &Store, bucket: Bucket) -> Result<BucketUsage, StoreError
     })
 }
 
-/// Whether [`tenant_usages`] has it. It stops at the first sign of the tenant.
-fn is_tenant(store: &Store, tenant: TenantId) -> Result<bool, StoreError> {
+fn has_usage_or_users(store: &Store, tenant: TenantId) -> Result<bool, StoreError> {
     if TENANT_USAGE.get(store, &tenant)?.unwrap_or_default() != TenantUsageRow::default() {
         return Ok(true);
     }
-    let users = USERS.scan(store, &[]).map(|row| Ok(row?.1.user.tenant));
-    let buckets = BUCKETS.scan(store, &[]).map(|row| Ok(row?.1.bucket.tenant));
-    let mut tenants = users.chain(buckets);
-    let found: Option<Result<_, StoreError>> =
-        tenants.find(|it| !matches!(it, Ok(other) if *other != tenant));
-    Ok(found.transpose()?.is_some())
+    for row in USERS.scan(store, &[]) {
+        if row?.1.user.tenant == tenant {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// All tenants, by number. `buckets` counts those of each.

@@ -2,8 +2,8 @@
 
 use crate::fixture::{OverMemoryLog, World};
 use crate::service::Gateway;
-use messages::MetadataService;
 use messages::metadata::{Bucket, CreateBucket, DeleteBucket, ListBuckets};
+use messages::{MetadataService, UsageService};
 use metadata_state::queries::buckets::all_buckets;
 use strongroom_metadata::store::{ReplacementPart, StoreError};
 use strongroom_metadata::tables::BUCKETS;
@@ -41,9 +41,16 @@ async fn create(
     gateway.server.create_bucket(request).await.unwrap()
 }
 
-/// Compares pages with the list of all buckets.
+/// Compares pages, and each tenant's count, with the list of all buckets.
 async fn check_pages(gateway: &Gateway) {
     let mut own = gateway.server.buckets().await.unwrap();
+    let mut tenants = Vec::from_iter(own.iter().map(|it| it.tenant));
+    tenants.sort();
+    let usages = gateway.server.tenant_usages().await.unwrap();
+    let counted = usages
+        .iter()
+        .flat_map(|it| (0..it.buckets).map(|_| it.tenant));
+    assert_eq!(Vec::from_iter(counted), tenants);
     own.retain(|it| it.tenant.get() == 1 && it.owner == "steward" && it.label.level <= 1);
     for prefix in ["", "b", "bb-1", "x"] {
         for after in [None, Some(""), Some("aa-1"), Some("bb-1"), Some("bb-10")] {

@@ -208,23 +208,17 @@ impl Core {
 
     /// The buckets with this `Bucket::owner`. Linearizable.
     pub async fn owned_buckets(&self, owner: String) -> Result<Vec<BucketId>, MetadataError> {
-        self.read_index(move |index| {
-            let owned = index.all().filter(|bucket| bucket.owner == owner);
-            owned.map(|bucket| bucket.id).collect()
-        })
-        .await
+        self.read_index(move |index| index.owned(&owner)).await
+    }
+
+    /// In no particular order. Data set versions are not among them. Linearizable.
+    pub async fn all_buckets(&self) -> Result<Vec<Arc<Bucket>>, MetadataError> {
+        self.read_index(BucketIndex::all).await
     }
 
     /// How many buckets each tenant has. Linearizable.
     pub async fn bucket_counts(&self) -> Result<BTreeMap<TenantId, u64>, MetadataError> {
-        self.read_index(|index| {
-            let mut counts = BTreeMap::new();
-            for bucket in index.all() {
-                *counts.entry(bucket.tenant).or_default() += 1;
-            }
-            counts
-        })
-        .await
+        self.read_index(BucketIndex::counts).await
     }
 
     /// Completes the index first.

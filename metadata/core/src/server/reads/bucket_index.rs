@@ -7,17 +7,20 @@ use messages::metadata::{Bucket, ListBuckets};
 use metadata_state::store::{RowChange, Store, StoreError};
 use metadata_state::tables::{BUCKETS, BucketRow, TableKey};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use types::{BucketId, TenantId, codec};
 
 /// Buckets that are read at a time while the index is filled. Commands wait meanwhile.
 const BUCKETS_PER_STEP: usize = 500;
 
-/// Tenant, owner, name, digest of the label, and id. One batch may delete a bucket and give its name to another.
-type IndexKey = (TenantId, String, String, [u8; 32], BucketId);
+/// Owner, tenant, name, digest of the label, and id. One batch may delete a bucket and give its name to another.
+type IndexKey = (String, TenantId, String, [u8; 32], BucketId);
 
 pub(super) struct BucketIndex {
     buckets: BTreeMap<IndexKey, Arc<Bucket>>,
+    /// Of the tenants that have buckets.
+    counts: BTreeMap<TenantId, u64>,
     /// The buckets from this id on are not read yet. `None`: the index is complete.
     unread: Option<BucketId>,
 }
@@ -26,6 +29,7 @@ impl Default for BucketIndex {
     fn default() -> Self {
         Self {
             buckets: BTreeMap::new(),
+            counts: BTreeMap::new(),
             unread: Some(BucketId::new(0)),
         }
     }
@@ -61,7 +65,7 @@ impl BucketIndex {
             return;
         };
         if let Some(old) = old {
-            self.buckets.remove(&index_key(&old.bucket));
+            self.remove(&old.bucket);
         }
         if let Some(new) = new {
             self.insert(new.bucket);
@@ -72,16 +76,23 @@ impl BucketIndex {
         self.unread.is_none()
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &Bucket> {
-        self.buckets.values().map(Arc::as_ref)
+    pub(super) fn all(&self) -> Vec<Arc<Bucket>> {
+        self.buckets.values().cloned().collect()
+    }
+
+    pub(super) fn counts(&self) -> BTreeMap<TenantId, u64> {
+        self.counts.clone()
+    }
+
+    pub(super) fn owned(&self, owner: &str) -> Vec<BucketId> {
+        let following = self.starting_at(owner, TenantId::new(0), "");
+        let owned = following.take_while(|it| it.owner == owner);
+        owned.map(|it| it.id).collect()
     }
 
     pub(super) fn page(&self, query: &ListBuckets) -> Vec<Arc<Bucket>> {
         let after = query.after.as_deref().unwrap_or_default();
-        let first = after.max(&query.prefix).to_owned();
-        let owner = query.owner.clone();
-        let from = (query.tenant, owner, first, [0; 32], BucketId::new(0));
-        let listed = (self.buckets.range(from..).map(|(_, bucket)| bucket))
+        let listed = (self.starting_at(&query.owner, query.tenant, after.max(&query.prefix)))
             .take_while(|it| it.tenant == query.tenant && it.owner == query.owner)
             .take_while(|it| it.name.as_str().starts_with(&query.prefix))
             .filter(|it| it.name.as_str() != after && query.label.dominates(&it.label));
@@ -98,12 +109,37 @@ impl BucketIndex {
         page
     }
 
+    fn starting_at(
+        &self,
+        owner: &str,
+        tenant: TenantId,
+        name: &str,
+    ) -> impl Iterator<Item = &Arc<Bucket>> + use<'_> {
+        let (owner, name) = (owner.to_owned(), name.to_owned());
+        let from = (owner, tenant, name, [0; 32], BucketId::new(0));
+        self.buckets.range(from..).map(|(_, bucket)| bucket)
+    }
+
     fn insert(&mut self, bucket: Bucket) {
-        self.buckets.insert(index_key(&bucket), Arc::new(bucket));
+        let (key, tenant) = (index_key(&bucket), bucket.tenant);
+        if self.buckets.insert(key, Arc::new(bucket)).is_none() {
+            *self.counts.entry(tenant).or_default() += 1;
+        }
+    }
+
+    fn remove(&mut self, bucket: &Bucket) {
+        if self.buckets.remove(&index_key(bucket)).is_some()
+            && let Entry::Occupied(mut count) = self.counts.entry(bucket.tenant)
+        {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
     }
 }
 
 fn index_key(bucket: &Bucket) -> IndexKey {
     let (owner, name) = (bucket.owner.clone(), bucket.name.as_str().to_owned());
-    (bucket.tenant, owner, name, bucket.label.digest(), bucket.id)
+    (owner, bucket.tenant, name, bucket.label.digest(), bucket.id)
 }

@@ -3,9 +3,8 @@
 use messages::metadata::{Bucket, MetadataError};
 use messages::resolution::NamedBucket;
 use metadata_core::Core;
-use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::BUCKETS;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use types::{BucketId, BucketName, Label};
 
 /// A reader who is no operator.
@@ -20,19 +19,15 @@ pub(in crate::destruction) struct Steward {
 
 pub(super) struct KnownBuckets {
     pub(super) steward: Option<Steward>,
-    by_id: BTreeMap<BucketId, Bucket>,
+    by_id: BTreeMap<BucketId, Arc<Bucket>>,
     /// Only those that may be listed.
     by_name: BTreeMap<BucketName, Vec<BucketId>>,
 }
 
 impl KnownBuckets {
     pub(super) async fn read(core: &Core, steward: Option<Steward>) -> Result<Self, MetadataError> {
-        let read = |store: &Store| {
-            let rows = BUCKETS.entries(store, &[]);
-            rows.map(|row| row.map(|(id, row)| (id, row.bucket)))
-                .collect::<Result<BTreeMap<_, _>, StoreError>>()
-        };
-        let mut by_id = core.read(read).await?;
+        let all = core.all_buckets().await?.into_iter();
+        let mut by_id = BTreeMap::from_iter(all.map(|it| (it.id, it)));
         if let Some(steward) = &steward {
             let own = by_id.get(&steward.bucket);
             let tenant = own.ok_or(MetadataError::NoSuchBucket)?.tenant;
@@ -53,7 +48,7 @@ impl KnownBuckets {
     }
 
     pub(super) fn get(&self, bucket: BucketId) -> Option<&Bucket> {
-        self.by_id.get(&bucket)
+        self.by_id.get(&bucket).map(Arc::as_ref)
     }
 
     /// Of a bucket that is known.
