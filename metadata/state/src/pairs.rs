@@ -6,7 +6,8 @@ use crate::feature_level;
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
-    ATTACHED_POLICIES, GROUP_MEMBERS, MEMBERS_BY_GROUP, POLICY_HOLDERS, ReadKey, Table, TableKey,
+    ATTACHED_POLICIES, CLUSTER_LEVEL, GROUP_MEMBERS, MEMBERS_BY_GROUP, POLICY_HOLDERS, ReadKey,
+    Table, TableKey,
 };
 use messages::policies::PolicyHolder;
 use std::collections::BTreeSet;
@@ -26,12 +27,13 @@ pub(crate) struct Pairs<F> {
     by_name: Table<(String, F), ()>,
 }
 
-/// Call it before the cluster's level changes to `level`.
-pub(crate) fn prepare_for_level(txn: &mut Txn<'_>, level: u32) -> Result<(), StoreError> {
+/// The only way to change the cluster half's level, since the tables of that level must be filled first.
+pub(crate) fn set_cluster_level(txn: &mut Txn<'_>, level: u32) -> Result<(), StoreError> {
     if level >= feature_level::REVERSED_PAIRS && !are_reversed(txn)? {
         MEMBERSHIPS.reverse(txn)?;
         ATTACHMENTS.reverse(txn)?;
     }
+    CLUSTER_LEVEL.put(txn, &(), &level);
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use crate::command::RaiseLevel;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
-use crate::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
+use crate::tables::NAMESPACE_LEVEL;
 use crate::{feature_level, pairs};
 
 /// Raises the level in both halves. A half that is already there stays as it is.
@@ -17,8 +17,7 @@ pub(super) fn raise(txn: &mut Txn<'_>, raise: RaiseLevel) -> ApplyResult {
         return Err(StoreError::Later { level, known }.into());
     }
     if level > feature_level::of_cluster(txn)? {
-        pairs::prepare_for_level(txn, level)?;
-        CLUSTER_LEVEL.put(txn, &(), &level);
+        pairs::set_cluster_level(txn, level)?;
         revoked_operators::forget_requests(txn)?;
     }
     if level > feature_level::of_namespace(txn)? {

@@ -38,11 +38,11 @@ use crate::restore::restored_access::{RestoredAccess, restore_access};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    APPROVALS, CARRY_OVERS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, CLUSTER_LEVEL, ClusterIdKind,
-    DELETION_HOLD, DeletionHoldRow, EXPORT_APPROVALS, GATEWAY_SESSIONS, GROUP_EPOCHS,
-    GROUP_TABLE_VERSION, GROUPS, INCARNATION, INTACT_KEYS, LEASES, NAMESPACE_COUNTERS,
-    NAMESPACE_INCARNATION, NAMESPACE_LEVEL, NODES, NamespaceIdKind, NodeRow, READMISSION, RECOVERY,
-    REPLIES, RESEAL_WALKS, REVISION, SESSION_EXPIRY, SESSIONS, SITES, TOKENS, TrustRow,
+    APPROVALS, CARRY_OVERS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, ClusterIdKind, DELETION_HOLD,
+    DeletionHoldRow, EXPORT_APPROVALS, GATEWAY_SESSIONS, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS,
+    INCARNATION, INTACT_KEYS, LEASES, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NAMESPACE_LEVEL,
+    NODES, NamespaceIdKind, NodeRow, READMISSION, RECOVERY, REPLIES, RESEAL_WALKS, REVISION,
+    SESSION_EXPIRY, SESSIONS, SITES, TOKENS, TrustRow,
 };
 use messages::admin::ServerRole;
 use messages::metadata::WallTime;
@@ -119,9 +119,8 @@ pub fn restore_rows(
     };
     INCARNATION.put(txn, &(), &incarnation);
     NAMESPACE_INCARNATION.put(txn, &(), &incarnation);
-    crate::pairs::prepare_for_level(txn, feature_level::KNOWN)?;
     // An earlier build would issue ids of incarnation 0.
-    CLUSTER_LEVEL.put(txn, &(), &feature_level::KNOWN);
+    crate::pairs::set_cluster_level(txn, feature_level::KNOWN)?;
     NAMESPACE_LEVEL.put(txn, &(), &feature_level::KNOWN);
     let before = id::compose(incarnation, 0, 0).ok_or(RestoreRowsError::Exhausted)?;
     READMISSION.put(txn, &(), &NodeId::new(before));
