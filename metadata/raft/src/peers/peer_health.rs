@@ -262,7 +262,7 @@ impl PeerMonitor {
 
     fn note_catch_ups(&self, answers: &[PeerAnswer]) {
         let own = self.raft.metrics().borrow_watched().last_applied;
-        let (leads, is_held_up) = (self.raft.is_leader(), self.snapshots.is_being_cleared());
+        let (leads, is_held_up) = (self.raft.is_leader(), self.snapshots.take_merge_progress());
         let mut all = self.catch_ups.lock();
         all.retain(|id, _| leads && answers.iter().any(|(asked, _)| asked == id));
         for (id, answer) in answers.iter().filter(|_| leads) {

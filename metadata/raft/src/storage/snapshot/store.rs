@@ -33,7 +33,7 @@ pub(crate) struct SnapshotStore {
     pub(crate) merging: Mutex<()>,
     /// Whether this server leads a member that catches up. That member needs the latest layers next.
     pub(crate) is_followed: AtomicBool,
-    /// Set by each step of a merge into the base, and cleared by [`Self::is_being_cleared`].
+    /// Set by each step of a merge into the base, and cleared by [`Self::take_merge_progress`].
     pub(super) has_merged: AtomicBool,
     /// Held from a look at the current snapshot until its successor has replaced it.
     publishing: Mutex<()>,
@@ -94,7 +94,7 @@ impl SnapshotStore {
 
     /// Whether the current snapshot may not be sent before a merge has ended, and that merge has advanced since the last
     /// call. It never waits for the disk.
-    pub(crate) fn is_being_cleared(&self) -> bool {
+    pub(crate) fn take_merge_progress(&self) -> bool {
         let current = self.current.try_lock();
         current.is_ok_and(|current| {
             current
