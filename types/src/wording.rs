@@ -16,14 +16,22 @@ pub fn short_list(items: impl ExactSizeIterator<Item: ToString>, named: usize) -
     Vec::from_iter(items.take(named).map(|item| item.to_string())).join(", ") + &rest
 }
 
-/// A name as people know it. Only characters that cannot be seen, or that steer a terminal, are escaped.
+/// A name as people know it. Only characters that cannot be seen, or that steer a terminal, are escaped. A backslash is doubled
+/// where it would begin such an escape, so that two names are never shown alike.
 pub fn printable(name: &str) -> String {
-    let mut shown = String::with_capacity(name.len());
+    let (mut shown, mut follows_backslash) = (String::with_capacity(name.len()), false);
     for char in name.chars() {
-        match "'\"\\".contains(char) || is_mark(char) && !shown.is_empty() {
+        let is_plain = "'\"\\".contains(char)
+            || is_mark(char) && !shown.is_empty()
+            || char.escape_debug().len() == 1;
+        if follows_backslash && (!is_plain || "\\0nrtu".contains(char)) {
+            shown.push('\\');
+        }
+        match is_plain {
             true => shown.push(char),
             false => shown.extend(char.escape_debug()),
         }
+        follows_backslash = char == '\\';
     }
     shown
 }
@@ -43,6 +51,21 @@ mod tests {
         assert_eq!(printable(known), known);
         assert_eq!(printable("a\n\u{1b}'\u{202e}"), r"a\n\u{1b}'\u{202e}");
         assert_eq!(printable("\u{301}a\u{200c}"), r"\u{301}a\u{200c}");
+    }
+
+    /// Method: all names of up to five characters that can take part in an escape.
+    #[test]
+    fn two_names_are_never_shown_alike() {
+        assert_eq!(printable(r"dir\far\new"), r"dir\far\\new");
+        let (mut names, mut shown) = (vec![String::new()], std::collections::BTreeSet::new());
+        for _ in 0..5 {
+            let longer =
+                |name: &String| ['\\', 'n', '\n', '0', '\0', 'a'].map(|it| format!("{name}{it}"));
+            names = names.iter().flat_map(longer).collect();
+            for name in &names {
+                assert!(shown.insert(printable(name)), "{name:?}");
+            }
+        }
     }
 
     #[test]

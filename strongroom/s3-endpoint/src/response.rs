@@ -133,7 +133,7 @@ pub fn element(document: &str, name: &str) -> Option<String> {
 fn shown(text: &str) -> String {
     let mut chars = text.chars();
     let start = String::from_iter(chars.by_ref().take(MAX_SHOWN_CHARS));
-    let mut shown = types::wording::printable(&start);
+    let mut shown = host::terminal::printable(&start);
     shown.extend(chars.next().map(|_| '…'));
     shown
 }
