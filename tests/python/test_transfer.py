@@ -147,6 +147,22 @@ def test_lost_packs_are_named_and_sent_again(halls):
     assert b.state("lost--v1") == a.state("lost--v1")
 
 
+def test_an_interrupted_transfer_goes_on_under_a_new_site_key(halls):
+    a, b = halls
+    fill(a, "rekeyed", {"a": LARGE[: 9 * MIB], "b": LARGE[-9 * MIB :]})
+    a.run("strongroom dataset tag s3://rekeyed v1")
+    export(a, "rekeyed", "v1", "first", "--packs 0")
+    importing = "strongroom dataset import /media/{} s3://rekeyed --create"
+    b.run(importing.format("first"), code=1)
+    b.run("strongroom site new-key")
+    b.run(manual("air-gap.md", "site show"))
+    a.both(manual("air-gap.md", "site add"))
+    assert "no longer has" in b.run(importing.format("first"), code=1)
+    export(a, "rekeyed", "v1", "again")
+    b.run(importing.format("again"))
+    assert b.state("rekeyed--v1") == a.state("rekeyed--v1")
+
+
 def change(s3, bucket, chance):
     keys = [f"{folder}/{number}" for folder in "ab" for number in range(5)]
     for key in chance.choices(keys, k=chance.randrange(12)):

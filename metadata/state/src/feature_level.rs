@@ -253,6 +253,8 @@ pub const MARKS: u32 = 11;
 pub const DESTROYED_SOURCES: u32 = 11;
 /// Members are also stored by their group, and holders by their attached policy.
 pub const REVERSED_PAIRS: u32 = 11;
+/// An interrupted transfer goes on after the receiver has replaced its site key.
+pub const RESEALED_TRANSFERS: u32 = 11;
 
 /// The level of the cluster half.
 ///

@@ -200,7 +200,7 @@ fn check_sender(
     }
 }
 
-/// Repeating this changes nothing.
+/// A transfer that is open already keeps its progress, and takes its key from the new header.
 pub(super) fn open(txn: &mut Txn<'_>, transfer: &IncomingTransfer) -> ApplyResult {
     let Admitted {
         mut bucket,
@@ -208,7 +208,16 @@ pub(super) fn open(txn: &mut Txn<'_>, transfer: &IncomingTransfer) -> ApplyResul
         base,
         ..
     } = admit(txn, transfer)?;
-    if work_for(&mirror, transfer).is_some() {
+    let key = Some((transfer.record.id, transfer.key.clone()));
+    if let Some(work) = work_for(&mirror, transfer).cloned() {
+        // The earlier header may have been sealed for a site key that is gone.
+        if feature_level::of_namespace(txn)? >= feature_level::RESEALED_TRANSFERS {
+            mirror.work = Some(MirrorWorkRow {
+                transfer: key,
+                ..work
+            });
+            MIRRORS.put(txn, &transfer.bucket, &mirror);
+        }
         return Ok(Reply::Done);
     }
     if is_guarded(txn)? {
@@ -223,7 +232,7 @@ pub(super) fn open(txn: &mut Txn<'_>, transfer: &IncomingTransfer) -> ApplyResul
         stage: MirrorStage::Settling { after: None },
         base,
         prefix: transfer.prefix.clone(),
-        transfer: Some((transfer.record.id, transfer.key.clone())),
+        transfer: key,
     });
     if transfer.is_locked && bucket.bucket.lock.is_none() {
         bucket.bucket.versioning = Versioning::Enabled;
