@@ -315,7 +315,9 @@ def test_an_import_leaves_an_erased_record_out_unless_it_is_told(erased):
     for folder, key, body in (("again", "large.tar", SHARDS["large.tar"]), ("forks", "key", b"x")):
         (a.desk / folder).mkdir()
         (a.desk / folder / key).write_bytes(body)
-    assert "left out" in a.run("strongroom dataset import again s3://shards")
+    told = a.run("strongroom dataset import again s3://shards")
+    assert "left out" in told
+    assert "unverified" not in told
     assert RECORD not in read(a, "shards/large.tar")
     (a.desk / "forks/key").write_bytes(RECORD.upper())
     assert "erased" not in a.run("strongroom dataset import forks s3://twice")

@@ -177,6 +177,18 @@ def test_an_import_that_has_left_a_record_out_can_be_repeated(halls: Halls) -> N
         assert "left out" in deliver(halls[0], "large", {"crc32": LARGE}, "--tag v1 --delete")
 
 
+def test_a_version_says_what_it_has_in_place_of_an_erased_file(halls: Halls) -> None:
+    a, _ = halls
+    put(a, "plain/deleted", b"?" + RECORD[2:])
+    claim = "without erased records: 2, with unverified objects in their place: 1"
+    files = {"deleted": RECORD[1:], "early": b"early", "new": b"new"}
+    told = deliver(a, "plain", files, "--tag v9 --delete")
+    assert told.count("has an unverified object") == 1
+    assert claim in a.run("strongroom dataset show s3://plain v9")
+    assert f"equal to the source, {claim}" in deliver(a, "plain", files, "--tag v9")
+    assert read(a, "plain--v9/deleted") == b"?" + RECORD[2:]
+
+
 def test_a_record_that_is_left_out_does_not_lock_its_correction(halls: Halls) -> None:
     a, _ = halls
     a.s3.put_object_legal_hold(Bucket="origin", Key="record", LegalHold={"Status": "ON"})

@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
 use types::attributes::ChecksumAlgorithm::{self, Sha256};
-use types::attributes::MarkCheck;
+use types::attributes::{Erasure, MarkCheck};
 use types::name::split_version;
 use types::size::MIB;
 
@@ -56,6 +56,14 @@ pub(super) enum Verdict {
     Unknown(u64),
 }
 
+pub(super) struct Judgement {
+    pub(super) verdict: Verdict,
+    /// That of the file.
+    pub(super) sha256: String,
+    /// Whether its key has a tombstone, or this very shard without its erased members.
+    pub(super) is_remains: bool,
+}
+
 /// Those of some files whose keys have had an erased record, by their names.
 pub(super) fn erased_keys<'n>(
     target: &Target<'_>,
@@ -91,13 +99,14 @@ fn ask(target: &Target<'_>, keys: &Value) -> Result<Vec<ErasedKey>> {
 }
 
 impl ErasedKey {
-    /// Reads the file. Also returns its SHA-256.
+    /// Reads the file. `stored` is what was erased from the object under its key.
     pub(super) fn judge(
         &self,
         source: &Source,
         target: &Target<'_>,
         file: &SourceFile,
-    ) -> Result<(Verdict, String)> {
+        stored: Option<&Erasure>,
+    ) -> Result<Judgement> {
         let mut etags = Etags::new(file.length, self.notes.iter().flat_map(|note| &note.etags));
         let algorithms = [&MarkCheck::OF_OBJECTS[..], &[ChecksumAlgorithm::Md5]].concat();
         let mut reader = source.reader(file, &[], &algorithms);
@@ -128,11 +137,13 @@ impl ErasedKey {
             (None, Verdict::Unknown(number)) if self.marked_by.contains(&number) => Verdict::Other,
             (None, by_notes) => by_notes,
         };
-        Ok((verdict, sha256))
-    }
-
-    pub(super) fn has_rewritten_shard(&self) -> bool {
-        self.notes.iter().any(|note| note.rewritten_etag.is_some())
+        let is_remains = stored
+            .is_some_and(|it| it.former_etags.is_empty() || it.former_etags.iter().any(has_etag));
+        Ok(Judgement {
+            verdict,
+            sha256,
+            is_remains,
+        })
     }
 
     fn verdict(&self, length: u64, has_etag: impl Fn(&String) -> bool) -> Verdict {

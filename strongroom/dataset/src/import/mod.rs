@@ -280,7 +280,8 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         Some(Tag {
             text, exists: true, ..
         }) if !as_json => write_line(&format!(
-            "{text} was named before, and is equal to the source"
+            "{text} was named before, and is equal to the source{}",
+            round.totals.exceptions()
         )),
         Some(Tag { text, .. }) if problems > 0 => bail!(
             "{text} was not named; problems: {problems}. Resolve them, and run the import again"
@@ -348,9 +349,7 @@ impl Tag {
         for pattern in &import.source.exclusions.exclude {
             source += &format!(", without {pattern}");
         }
-        if round.totals.erased_files > 0 {
-            source += &format!(", without erased records: {}", round.totals.erased_files);
-        }
+        source += &round.totals.exceptions();
         let named = description::name(
             client,
             location,
@@ -496,6 +495,7 @@ fn print_summary(
             "unchanged_files": totals.unchanged_files,
             "retagged_files": totals.retagged_files,
             "erased_files": totals.erased_files,
+            "substituted_files": totals.substituted_files,
             "only_in_bucket": round.leftover_count,
             "problems": problems,
             "checksums": import.list.map(ChecksumList::describe),
@@ -539,7 +539,8 @@ fn print_summary(
     }
     match import.list {
         Some(list) if problems == 0 => {
-            text += &format!("\n{} {}", list.scope(), printable(&list.describe()))
+            text += &format!("\n{} {}", list.scope(), printable(&list.describe()));
+            text += &totals.exceptions();
         }
         None if import.source.folder().is_some() => {
             text += "\nthere is no list of checksums, so nothing shows that the folder is complete"

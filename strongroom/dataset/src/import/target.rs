@@ -16,6 +16,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use std::collections::VecDeque;
 use types::attributes::ChecksumAlgorithm::Crc64Nvme;
+use types::attributes::Erasure;
 
 pub(super) const SOURCE_STAMP: &str = "x-strongroom-source-stamp";
 /// The header for [`crc_of`].
@@ -56,6 +57,8 @@ pub(super) struct StoredObject {
     pub(super) bytes: u64,
     pub(super) sha256: Option<String>,
     pub(super) source_stamp: Option<String>,
+    /// Present for a tombstone, and for a redacted shard.
+    pub(super) erased: Option<Erasure>,
 }
 
 #[derive(Deserialize)]

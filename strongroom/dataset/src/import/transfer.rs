@@ -4,7 +4,7 @@
 //! object of another store is not read again while its ETag and date are those of its last import.
 
 use super::attributes::{Attributes, Described};
-use super::erased::{ErasedKey, Verdict, erased_keys};
+use super::erased::{ErasedKey, Judgement, Verdict, erased_keys};
 use super::parts::{PART_BYTES, PartUpload};
 use super::target::{NewObject, SOURCE_STAMP, StoredObject, Target, stamp_of};
 use crate::findings::{Findings, Kind};
@@ -50,6 +50,8 @@ pub(super) struct Totals {
     pub(super) with_own_tags: u64,
     /// Left out, since two operators have erased them.
     pub(super) erased_files: u64,
+    /// Those of the erased files whose key has another object, such as a correction.
+    pub(super) substituted_files: u64,
 }
 
 pub(super) struct Transfer<'a> {
@@ -85,6 +87,21 @@ impl Job {
 impl Totals {
     pub(super) fn changes(&self) -> u64 {
         self.sent_files + self.retagged_files
+    }
+
+    /// What limits each claim that the bucket equals the source. It begins with a comma, or is empty.
+    pub(super) fn exceptions(&self) -> String {
+        let counted = [
+            ("without erased records", self.erased_files),
+            (
+                "with unverified objects in their place",
+                self.substituted_files,
+            ),
+        ];
+        let present = counted.iter().filter(|(_, count)| *count > 0);
+        present
+            .map(|(what, count)| format!(", {what}: {count}"))
+            .collect()
     }
 }
 
@@ -151,7 +168,12 @@ impl<'a> Transfer<'a> {
     /// Whether a file is copied whose key has had an erased record.
     fn may_return(&self, job: &Job, key: &ErasedKey) -> Result<bool> {
         let name = &job.file.name;
-        let (verdict, sha256) = key.judge(self.source, self.target, &job.file)?;
+        let erasure = job.stored.as_ref().and_then(|it| it.erased.as_ref());
+        let Judgement {
+            verdict,
+            sha256,
+            is_remains,
+        } = key.judge(self.source, self.target, &job.file, erasure)?;
         if self.target.brings_back && matches!(verdict, Verdict::Erased(_) | Verdict::Alike(_)) {
             self.returning.lock().insert(name.clone());
         }
@@ -179,18 +201,20 @@ impl<'a> Transfer<'a> {
                 let mut detail = format!(
                     "destruction {number} has erased {what}, so it is left out; --bring-back-erased copies it"
                 );
-                // It may have been uploaded during the waiting time. A redacted shard is known to lack its member.
-                let is_as_long = job
-                    .stored
-                    .as_ref()
-                    .is_some_and(|it| it.bytes == job.file.length);
-                if is_as_long && !key.has_rewritten_shard() {
-                    detail += ". The bucket has an object of this length under the key, which stays. If that is the record, erase it too";
+                let substitute = job.stored.as_ref().filter(|_| !is_remains);
+                if let Some(object) = substitute {
+                    detail += ". The key has an unverified object, which stays";
+                    let is_other = object.sha256.is_some() && matches!(verdict, Verdict::Erased(_));
+                    // It may have been uploaded during the waiting time.
+                    if object.bytes == job.file.length && object.erased.is_none() && !is_other {
+                        detail += ". It has the same length: if it is the record, erase it too";
+                    }
                 }
                 self.findings.add(Kind::Erased, name, detail)?;
                 self.done_bytes.fetch_add(job.file.length, Relaxed);
                 let (totals, arrived) = &mut *self.results.lock();
                 totals.erased_files += 1;
+                totals.substituted_files += u64::from(substitute.is_some());
                 self.left_out.lock().insert(name.clone());
                 // What the bucket has under this key stays.
                 return stored
