@@ -120,7 +120,7 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
     rows.extend(names.totals());
     if receipt.marks > 0 {
         let marks = format!(
-            "{} keyed marks of keys, lengths and digests stay in the buckets, and refuse these records if they come again",
+            "{} keyed marks of keys, lengths and digests stay in the buckets, and refuse these records if they come again under the same keys",
             receipt.marks
         );
         rows.push(vec!["marks".to_owned(), marks]);
