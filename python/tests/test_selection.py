@@ -144,6 +144,28 @@ def test_advice_leaves_out_no_file(store, is_indexed, names, refusal, followed):
     assert [len(Lines("corpus", it)[:]) for it in advice] == followed
 
 
+@pytest.mark.parametrize(
+    ("names", "wanted", "absent"),
+    [
+        ("t-00-of-04 t-01-of-04 t-03-of-04", "d", "t-02-of-04"),
+        ("t-0-of-3 t-1-of-3 v-0-of-1", "d/t-*", "t-2-of-3"),
+        ("t-0-of-3 t-1-of-3 v-0-of-1", "d/v-*", None),
+        ("t-1-of-3 t-2-of-3", "d", "t-0-of-3"),
+        ("t-1-of-2 t-2-of-2", "d", None),
+        ("t-0-of-9 t-1-of-9", "d/t-{0..1}-*", None),
+        ("t-0-of-9 t-1-of-9", ["d/t-0-of-9.jsonl", "d/t-1-of-9.jsonl"], None),
+        ("t-0-of-3 t-1-of-3 t-2-of-3", "d/t-[01]-*", None),
+        ("t-0-of-99999999999", "d", "t-1-of-99999999999"),
+    ],
+)
+@pytest.mark.parametrize("is_indexed", [False, True])
+def test_a_shard_that_other_names_count_is_missed(store, is_indexed, names, wanted, absent):
+    put(store, names)
+    if is_indexed:
+        index("s3://corpus/d/", "lines")
+    check(Lines("corpus", wanted), absent and f"d/{absent}.jsonl is missing")
+
+
 def test_the_parts_of_a_refused_source_are_refused(store):
     put(store, " ".join(f"{split}/{at}" for split in ("test", "train") for at in range(9)))
     lines = Lines("corpus", "d")

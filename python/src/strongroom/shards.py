@@ -77,7 +77,8 @@ class Shards(IndexedSource[Sample]):
                 self._shards, self.prefix = ListedShards(folder, found), folder.prefix
                 earlier = self._shards.index
                 self._identity = len(earlier), earlier.fingerprint, earlier.contents
-                refusal = there.stale or Survey(kind, kind.shards(found)).refusal(folder)
+                survey = Survey(kind, kind.shards(found))
+                refusal = there.stale or survey.refusal(folder, absent=next(survey.absent(), ""))
                 self._listed_guard = guard_of(kind, folder, refusal)
                 return
             there.listing = found.values()

@@ -103,6 +103,8 @@ def _catalog(kind: Kind, folder: Folder, shards: Iterable[Indexed], nodes: IO[by
     words = [identity.etags, identity.bytes] if kind.has_checksums else [identity.etags]
     contents = " ".join(word.hexdigest() for word in words)
     facts = kind.facts() | {"telling": survey.telling_names}
+    if absent := next(survey.absent(), None):
+        facts["absent"] = absent
     return Head(kind.name, count, last, kind.fingerprint(identity), contents, facts, root)
 
 

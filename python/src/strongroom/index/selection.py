@@ -160,7 +160,9 @@ def _matching(
         raise FileNotFoundError(f"{folder.address(name)} matches no {kind.description}")
     check_files(kind, folder, found, shards)
     survey = Survey(kind, (it for it in shards if not any(is_hidden(w.text) for w in words[it])))
-    reasons = [survey.refusal(folder, allows_splits=names_held_out(name))]
+    expressions = {word.expression for each in words.values() for word in each}
+    wanted = (it for it in survey.absent() if any(each.fullmatch(it) for each in expressions))
+    reasons = [survey.refusal(folder, allows_splits=names_held_out(name), absent=next(wanted, ""))]
     if kind.passed_over(found) not in shards:
         reasons.append(passed_over(kind, folder, found))
     refusals += filter(None, reasons)

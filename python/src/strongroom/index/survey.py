@@ -6,7 +6,7 @@ A catalog keeps the few names that tell, so a reader of a large folder need not 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from strongroom.index.kind import Folder, Kind, is_hidden
 
@@ -17,7 +17,7 @@ SPLIT = re.compile(
 )
 NUMBER = re.compile(r"[0-9a-f]{8,}|\d+")
 ONLY_NUMBERS = re.compile(r"(?:[-_.]?(?:\d+|of))*(?:\.[a-z0-9.]+)?", re.IGNORECASE)
-ONE_OF = re.compile(r"(.*?)\d+-of-(\d+)")
+ONE_OF = re.compile(r"(?P<series>.*?)(?P<number>\d+)-of-(?P<total>\d+)")
 MOST_GROUPS = 100_000
 
 
@@ -36,7 +36,8 @@ class Survey:
         self._groups: dict[tuple[str, bool], tuple[str, int]] = {}
         self._held = self._unnamed = ""
         """At the top level: one that is only called held out, and one without any such word."""
-        self._totals: dict[str, tuple[str, str]] = {}
+        self._series: dict[str, tuple[re.Match[str], set[int]]] = {}
+        """Of names such as `0-of-2`: the first one, and all numbers."""
         self._two_writes: tuple[str, ...] = ()
         for name in names:
             self.add(name)
@@ -70,10 +71,23 @@ class Survey:
             self._unnamed = self._unnamed or name
         elif (word := SPLIT.match(top)) and ONLY_NUMBERS.fullmatch(top, word.end()):
             self._held = self._held or name
-        if (of := ONE_OF.match(name)) and len(self._totals) < MOST_GROUPS:
-            total, first = self._totals.setdefault(of[1], (of[2], name))
-            if total != of[2]:
-                self._two_writes = self._two_writes or (first, name)
+        if (of := ONE_OF.match(name)) and (
+            of["series"] in self._series or len(self._series) < MOST_GROUPS
+        ):
+            first, numbers = self._series.setdefault(of["series"], (of, set()))
+            numbers.add(int(of["number"]))
+            if first["total"] != of["total"]:
+                self._two_writes = self._two_writes or (first.string, name)
+
+    def absent(self) -> Iterator[str]:
+        """The first absent name of each series, if the survey has had all names."""
+        for first, numbers in self._series.values():
+            total = int(first["total"])
+            if len(numbers) < total:
+                # A series begins with 0 or with 1.
+                number = next((it for it in range(1, total) if it not in numbers), 0)
+                rest = first.string[first.end("number") :]
+                yield first["series"] + str(number).zfill(len(first["number"])) + rest
 
     @property
     def telling_names(self) -> list[str]:
@@ -82,7 +96,7 @@ class Survey:
         names += [self._held, self._unnamed] if self._held and self._unnamed else []
         return list(filter(None, names))
 
-    def refusal(self, folder: Folder, *, allows_splits: bool = False) -> str:
+    def refusal(self, folder: Folder, *, allows_splits: bool = False, absent: str = "") -> str:
         """Empty if nothing speaks against the files."""
         if self._hidden:
             return (
@@ -94,6 +108,11 @@ class Survey:
             return (
                 f"{folder.address(first)} and {second} are from two writes of the data, so samples "
                 "would come twice. Delete the older files, or name the files by a pattern"
+            )
+        if absent:
+            return (
+                f"{folder.address(absent)} is missing, although the names of other files count "
+                "it. Upload it, or name the files that exist by a range or a list"
             )
         if allows_splits or not (self._splits or (self._held and self._unnamed)):
             return ""
