@@ -10,6 +10,7 @@
 //! | --- | --- |
 //! | `job`, `outcome` | what a job implements, and what a step gets and returns |
 //! | `schedule` | the pause after each kind of step |
+//! | `beat` | idle jobs look for work together |
 //! | `budget` | how bulk work divides each second |
 //! | `history` | the state of a job, from the steps so far |
 //! | `earlier_panic` | the record of the panic that ended the process before |
@@ -22,6 +23,7 @@
 //! A step has no timeout, because a repair may take hours. It must be safe to interrupt wherever it waits, and whatever
 //! must outlive a leader belongs in the rows. A panic is fatal because jobs share memory with requests.
 
+mod beat;
 mod budget;
 mod earlier_panic;
 mod history;

@@ -1,5 +1,6 @@
 //! The loop of one job. It is compiled once for all of them.
 
+use crate::beat::Beat;
 use crate::budget::Budget;
 use crate::history::History;
 use crate::job::{Job, Turn};
@@ -71,6 +72,7 @@ pub(crate) struct Runner {
     steps: Box<dyn Steps>,
     schedule: Schedule,
     budget: Arc<Mutex<Budget>>,
+    beat: Beat,
     /// After the last step that has tried something.
     pause: Duration,
     warned: Option<Instant>,
@@ -83,6 +85,7 @@ impl Runner {
         steps: Box<dyn Steps>,
         schedule: Schedule,
         budget: Arc<Mutex<Budget>>,
+        beat: Beat,
     ) -> Self {
         Self {
             // Prometheus gives the label `job` a meaning of its own.
@@ -91,6 +94,7 @@ impl Runner {
             steps,
             schedule,
             budget,
+            beat,
             pause: schedule.idle,
             warned: None,
         }
@@ -164,6 +168,7 @@ impl Runner {
                 .retry
                 .after_failures(earlier_failures.saturating_add(1)),
         };
+        let is_idle = matches!(result, Ok(Outcome::Idle));
         match (result, turn.failure.into_inner()) {
             (Err(failure), _) | (_, Some(failure)) => self.note_failure(failure),
             (Ok(outcome), None) => self.note_success(outcome),
@@ -173,7 +178,10 @@ impl Runner {
         } else {
             began
         };
-        Some(from + turn.pause.into_inner().unwrap_or(self.pause))
+        Some(match turn.pause.into_inner() {
+            None if is_idle => self.beat.next_look(began, from + self.pause),
+            asked => from + asked.unwrap_or(self.pause),
+        })
     }
 
     fn note_success(&mut self, outcome: Outcome) {

@@ -1,5 +1,6 @@
 //! The jobs of one server.
 
+use crate::beat::Beat;
 use crate::budget::Budget;
 use crate::earlier_panic::EarlierPanic;
 use crate::history::History;
@@ -22,6 +23,7 @@ pub struct Jobs {
     handles: Mutex<Vec<Handle>>,
     earlier_panic: Mutex<Option<EarlierPanic>>,
     budget: Arc<Mutex<Budget>>,
+    beat: Beat,
     stop: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
     /// The server of jobs that need none.
@@ -137,7 +139,7 @@ impl Jobs {
             wake: Arc::default(),
         };
         self.handles.lock().push(handle.clone());
-        let runner = Runner::new(handle, steps, schedule, Arc::clone(&self.budget));
+        let runner = Runner::new(handle, steps, schedule, Arc::clone(&self.budget), self.beat);
         let work = runner.run(self.stop.subscribe());
         self.tasks.lock().spawn(essential(name, work));
     }

@@ -123,6 +123,16 @@ async fn each_outcome_has_its_pause() {
     );
 }
 
+/// Jobs that have begun at different moments look together, and never later than their pause allows.
+#[tokio::test(start_paused = true)]
+async fn idle_jobs_look_at_the_same_moments() {
+    let (jobs, server) = started(Schedule::every(2 * SECOND));
+    sleep(700 * MILLISECOND).await;
+    jobs.start("later", Schedule::every(SECOND), &server, Scripted(0));
+    server.act_until(2, Act::Return(Outcome::Idle)).await;
+    assert_eq!(server.seconds(), [0, 0, 1, 2, 2]);
+}
+
 /// Only a step that succeeds ends the failures, and the last error stays after that.
 #[tokio::test(start_paused = true)]
 async fn a_job_is_failing_after_thirty_seconds_of_failures() {
