@@ -38,6 +38,8 @@ class Life:
         # What lies on the stewards' desk, by name: deliveries and media.
         self.deliveries: dict[str, dict[str, Entry]] = {}
         self.media: dict[str, Any] = {}
+        # The contents that were uploaded in parts with SHA-256, which is no digest of all bytes.
+        self.without_digest: set[int] = set()
         # By site.
         self.mounts: dict[str, MountedVersion] = {}
 

@@ -25,9 +25,18 @@ def check_absent(life: Life, bucket: Bucket, key: str, entry: Entry) -> None:
 
 def check_left_out(life: Life, bucket: Bucket, key: str, entry: Entry) -> None:
     """A note may have come from the other site."""
-    if not any(hall.may_have_erased(entry.number) for hall in life.halls.values()):
+    is_erased = any(hall.may_have_erased(entry.number) for hall in life.halls.values())
+    if not (is_erased or is_marked_by_length(life, bucket, key, entry)):
         detail = f"{bucket}/{key} refuses content {entry.number}"
         life.report(Promise.TRUE, "only an erased record is left out", detail)
+
+
+def is_marked_by_length(life: Life, bucket: Bucket, key: str, entry: Entry) -> bool:
+    """Only an upload in the same parts can be told from such a record."""
+    return any(
+        (its_key, len(body)) == (key, len(entry.body)) and erased.number in life.without_digest
+        for (its_key, body), erased in bucket.marks.items()
+    )
 
 
 def without_erased(

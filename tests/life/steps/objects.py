@@ -9,7 +9,7 @@ from ..life import Life
 from ..model import BUCKETS, KEYS, Bucket, Entry, Name
 from ..s3 import CLIENT_KEY, Response
 from ..site import NAMED_KEY
-from .marks import check_marks
+from .marks import check_marks, is_marked_by_length
 from .table import Refused, accepted, each, step
 
 KEY_HEADERS = {
@@ -81,6 +81,8 @@ def put(life: Life, bucket: Bucket, key: str, form: str, further_key: str = "") 
         further_key == "named" and (bucket.level or not hall.named_key_works)
     ):
         clear(response)
+    if response.error == "RecordErased" and is_marked_by_length(life, bucket, key, entry):
+        raise Refused
     life.must(bucket.site, response, "PutObject")
     note_write(bucket, key, entry, response)
 

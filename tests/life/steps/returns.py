@@ -13,7 +13,7 @@ from ..life import Life
 from ..model import KEYS, Bucket, Entry
 from ..s3 import Response
 from .datasets import upload
-from .marks import check_marks
+from .marks import check_marks, is_marked_by_length
 from .media import export, import_medium
 from .mirrors import other
 from .objects import KEY_HEADERS, clear, note_write
@@ -76,6 +76,8 @@ def upload_twin(life: Life, bucket: Bucket, key: str, to: str, how: str) -> None
     entry = replace(Entry(first.number, first.body, life.new_write()), key=further_key)
     response = send(life, bucket, to, entry, checksum)
     note_write(bucket, to, entry, accepted(clear(response)))
+    if checksum == "SHA256":
+        life.without_digest.add(entry.number)
 
 
 @step("returns", 4, marked)
@@ -86,11 +88,22 @@ def put_corrected(life: Life, bucket: Bucket, key: str) -> None:
     entry = replace(
         erased, number=number, body=next(it for it in forms if len(it) == len(erased.body))
     )
-    response = life.must(bucket.site, send(life, bucket, key, entry, ""), "a corrected file")
+    checksum = "SHA256" if is_marked_by_length(life, bucket, key, entry) else ""
+    response = life.must(bucket.site, send(life, bucket, key, entry, checksum), "a corrected file")
+    if checksum:
+        life.without_digest.add(entry.number)
     note_write(bucket, key, entry, response)
 
 
-@step("returns", 8, marked)
+def deliverable(life: Life) -> Iterator[tuple[Bucket, str]]:
+    """An import refuses to replace an object whose key it cannot keep."""
+    for bucket, key in marked(life):
+        kept = ("", "named") if life.hall(bucket).named_key_works else ("",)
+        if all(it.key in kept for it in bucket.view().values()):
+            yield bucket, key
+
+
+@step("returns", 8, deliverable)
 def deliver_again(life: Life, bucket: Bucket, key: str, options: str = "") -> None:
     """The import skips the record, and stores the file that is beside it."""
     files = {
@@ -105,7 +118,7 @@ def deliver_again(life: Life, bucket: Bucket, key: str, options: str = "") -> No
     upload(life, bucket, dict(files), life.must(bucket.site, answer, "an import"), bool(options))
 
 
-@step("returns", 2, marked)
+@step("returns", 2, deliverable)
 def bring_back(life: Life, bucket: Bucket, key: str) -> None:
     """It is a new upload, of which no receipt speaks."""
     deliver_again(life, bucket, key, " --bring-back-erased")
