@@ -75,7 +75,7 @@ def without_left_out(state: State, earlier: list[State], shown: dict[str, Respon
     for key, entry in state.objects.items():
         number = contents.number_in(shown[key].fields.get("Body", b""))
         had = (it.objects.get(key) for it in earlier)
-        kept = next((it for it in had if it and it.number == number), None)
+        kept = next((it for it in had if it and it.number == number and it.key != "client"), None)
         if now := kept if entry.key and (kept or shown[key].status in MISSING) else entry:
             objects[key] = now
     return State(state.moment, objects)
@@ -95,7 +95,10 @@ def is_shown(state: State, shown: dict[str, Response], gone: set[int]) -> bool:
             return not entry or entry.number in gone
         if not response.ok:
             return bool(entry and entry.key)
-        return entry is not None and entry.number == contents.number_in(response.fields["Body"])
+        # The same bytes may have arrived earlier, without a client's key.
+        if not entry or entry.key == "client":
+            return False
+        return entry.number == contents.number_in(response.fields["Body"])
 
     return all(matches(state.objects.get(key), shown[key]) for key in KEYS)
 

@@ -44,7 +44,9 @@ def check_receipt(life: Life, site: str, destruction: Destruction, receipt: dict
         if not obstacles <= OBSTACLES:
             life.report(Promise.ENDS, "an erasure takes what it can", str(finding))
         return
-    if member and member not in contents.MEMBERS and finding["outcome"] != "not_found":
+    # Nobody has read an equal shard that was not approved, so it may have any member.
+    expected = "outstanding" if obstacles else "not_found"
+    if member and member not in contents.MEMBERS and finding["outcome"] != expected:
         life.report(Promise.TRUE, RULE, f"no shard has the member {member}: {finding}")
     survivors = [it["name"] for it in receipt.get("copies", ()) if not destruction.is_erasure]
     for place, body in remains(life, site, destruction, survivors):
