@@ -192,8 +192,11 @@ def guarded_index(kind: Kind, folder: Folder, stored: Stored, use_stored: bool) 
     if index is None:
         shards = indexed(kind, folder, found.values(), is_kept=False)
         index = Index(kind, folder, *in_memory(kind, folder, shards))
-    by_names = survey_of(index).refusal(folder, absent=index.head.facts.get("absent", ""))
-    refusal = stored.stale or by_names or passed_over(kind, folder, found)
+    refusal = (
+        stored.stale
+        or survey_of(index).refusal(folder, absent=index.head.facts.get("absent", ""))
+        or passed_over(kind, folder, found)
+    )
     index.use_stored, index.guard = use_stored, guard_of(kind, folder, refusal, stored.comparison)
     return index
 
