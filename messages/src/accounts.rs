@@ -145,6 +145,8 @@ pub enum Selection {
     },
     /// The groups of this user, without their other members.
     GroupsOf(String),
+    /// The users or roles with these ids.
+    WithIds(BTreeSet<String>),
 }
 
 impl Selection {

@@ -298,9 +298,9 @@ service! {
         /// order of their names.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: then covered)]
         fn bucket_usages(name: Option<BucketName>) -> Vec<BucketUsage>;
-        /// All tenants that have users, buckets or a quota.
+        /// All tenants that have users, buckets or a quota. `only` saves work; the caller still picks from the answer.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: all_labels())]
-        fn tenant_usages() -> Vec<TenantUsage>;
+        fn tenant_usages(#[serde(default, skip_serializing_if = "Option::is_none")] only: Option<TenantId>) -> Vec<TenantUsage>;
         /// Changes a quota, and returns the result. Stored data is not affected.
         #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: quota_holder(holder))]
         fn set_quota(holder: QuotaHolder, change: QuotaChange) -> Quota;

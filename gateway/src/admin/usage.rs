@@ -61,7 +61,7 @@ async fn buckets(
 }
 
 async fn tenants(State(usages): Shared) -> UsageResult<Vec<TenantUsage>> {
-    Ok(Json(usages.tenant_usages().await?))
+    Ok(Json(usages.tenant_usages(None).await?))
 }
 
 async fn bucket_quota(

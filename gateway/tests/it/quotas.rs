@@ -19,7 +19,8 @@ async fn world() -> (World, QuotaHolder) {
     let world = World::new().await;
     ask("PUT", "/bucket").send(world.address).await;
     let began = Instant::now();
-    while world.service.tenant_usages().await.expect("listed")[0].usage == UsageCount::Counting {
+    while world.service.tenant_usages(None).await.expect("listed")[0].usage == UsageCount::Counting
+    {
         assert!(began.elapsed() < Duration::from_secs(10), "it is counting");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

@@ -338,7 +338,7 @@ fn named_key_calls(line: &Line) {
 
 fn usage_calls(line: &Line) {
     send(line.bucket_usages(Some(name())));
-    send(line.tenant_usages());
+    send(line.tenant_usages(None));
     let [change, _]: [QuotaChange; 2] = stored("quota-changes");
     send(line.set_quota(QuotaHolder::Bucket(BUCKET), change));
     send(line.rotate_key(BUCKET, 1));

@@ -35,9 +35,24 @@ impl Usage {
             .await
     }
 
-    pub(crate) async fn tenant_usages(&self) -> Result<Vec<TenantUsage>, MetadataError> {
-        let buckets = self.core.bucket_counts().await?;
-        self.core.read(|store| tenant_usages(store, buckets)).await
+    pub(crate) async fn tenant_usages(
+        &self,
+        only: Option<TenantId>,
+    ) -> Result<Vec<TenantUsage>, MetadataError> {
+        let mut buckets = self.core.bucket_counts().await?;
+        let read = move |store: &Store| {
+            match only {
+                None => add_all_tenants(store, &mut buckets)?,
+                Some(tenant) => {
+                    buckets.retain(|it, _| *it == tenant);
+                    if buckets.is_empty() && has_usage_or_users(store, tenant)? {
+                        buckets.insert(tenant, 0);
+                    }
+                }
+            }
+            tenant_usages(store, buckets)
+        };
+        self.core.read(read).await
     }
 
     /// Whether an object of this size would be accepted now.
@@ -130,11 +145,8 @@ fn has_usage_or_users(store: &Store, tenant: TenantId) -> Result<bool, StoreErro
     Ok(false)
 }
 
-/// All tenants, by number. `buckets` counts those of each.
-fn tenant_usages(
-    store: &Store,
-    mut buckets: BTreeMap<TenantId, u64>,
-) -> Result<Vec<TenantUsage>, StoreError> {
+/// Adds the tenants without buckets to the counts of buckets.
+fn add_all_tenants(store: &Store, buckets: &mut BTreeMap<TenantId, u64>) -> Result<(), StoreError> {
     for row in USERS.scan(store, &[]) {
         buckets.entry(row?.1.user.tenant).or_default();
     }
@@ -144,6 +156,14 @@ fn tenant_usages(
             buckets.entry(tenant).or_default();
         }
     }
+    Ok(())
+}
+
+/// Of the tenants whose buckets are counted.
+fn tenant_usages(
+    store: &Store,
+    buckets: BTreeMap<TenantId, u64>,
+) -> Result<Vec<TenantUsage>, StoreError> {
     let counted = USAGE_COUNT.get(store, &())? == Some(UsageCountRow::Counted);
     let told = |(tenant, buckets)| {
         let row = TENANT_USAGE.get(store, &tenant)?.unwrap_or_default();

@@ -46,7 +46,7 @@ async fn check_pages(gateway: &Gateway) {
     let mut own = gateway.server.buckets().await.unwrap();
     let mut tenants = Vec::from_iter(own.iter().map(|it| it.tenant));
     tenants.sort();
-    let usages = gateway.server.tenant_usages().await.unwrap();
+    let usages = gateway.server.tenant_usages(None).await.unwrap();
     let counted = usages
         .iter()
         .flat_map(|it| (0..it.buckets).map(|_| it.tenant));

@@ -35,7 +35,7 @@ impl Gateway {
         change: QuotaChange,
     ) -> Result<Quota, MetadataError> {
         let began = Instant::now();
-        while self.server.tenant_usages().await.unwrap()[0].usage == UsageCount::Counting {
+        while self.server.tenant_usages(None).await.unwrap()[0].usage == UsageCount::Counting {
             assert!(began.elapsed() < Duration::from_secs(10), "it is counting");
             tokio::task::yield_now().await;
         }
@@ -200,7 +200,7 @@ async fn a_tenants_quota_is_over_all_of_its_buckets() {
     let (commit, _) = gateway.inline("object", 100).await;
     gateway.server.commit_object(commit).await.unwrap();
 
-    let tenants = gateway.server.tenant_usages().await.unwrap();
+    let tenants = gateway.server.tenant_usages(None).await.unwrap();
     let told: Vec<_> = tenants
         .iter()
         .map(|of| (of.tenant.get(), of.buckets, of.usage, of.quota.bytes))
@@ -210,6 +210,10 @@ async fn a_tenants_quota_is_over_all_of_its_buckets() {
         (2, 0, used(0, 0), Some(1)),
     ];
     assert_eq!(told, expected);
+    for (number, expected) in [(1, &tenants[..1]), (2, &tenants[1..]), (3, &[])] {
+        let one = gateway.server.tenant_usages(Some(TenantId::new(number)));
+        assert_eq!(one.await.unwrap(), expected);
+    }
     let all = gateway.server.bucket_usages(None).await.unwrap();
     let names: Vec<_> = all.iter().map(|of| of.bucket.name.as_str()).collect();
     assert_eq!(names, ["planted-bucket", "secret"]);

@@ -20,7 +20,8 @@ pub fn users(rows: &impl Rows, only: Option<&Selection>) -> Result<Vec<User>, St
     let found = select(rows, &USERS, (&[], |name| name), only, |row| {
         row.user.tenant
     })?;
-    Ok(found.into_iter().map(|(_, row)| row.user).collect())
+    let users = found.into_iter().map(|(_, row)| row.user);
+    Ok(users.filter(|it| has_wanted_id(only, &it.id)).collect())
 }
 
 /// # Errors
@@ -29,7 +30,13 @@ pub fn roles(
     rows: &impl Rows,
     only: Option<&Selection>,
 ) -> Result<Vec<(String, RoleRow)>, StoreError> {
-    select(rows, &ROLES, (&[], |name| name), only, |row| row.tenant)
+    let mut found = select(rows, &ROLES, (&[], |name| name), only, |row| row.tenant)?;
+    found.retain(|(_, row)| has_wanted_id(only, &row.id));
+    Ok(found)
+}
+
+fn has_wanted_id(only: Option<&Selection>, id: &str) -> bool {
+    !matches!(only, Some(Selection::WithIds(ids)) if !ids.contains(id))
 }
 
 /// # Errors
@@ -48,7 +55,7 @@ pub fn groups(rows: &impl Rows, only: Option<&Selection>) -> Result<Vec<UserGrou
             members.extend(groups.map(|group| (group, vec![user.clone()])));
             named(Some(&Selection::Named(members.keys().cloned().collect())))?
         }
-        None | Some(Selection::Named(_)) => {
+        None | Some(Selection::Named(_) | Selection::WithIds(_)) => {
             let found = named(only)?;
             for (user, group) in MEMBERSHIPS.with_names(rows, found.iter().map(|(name, _)| name))? {
                 members.entry(group).or_default().push(user);
@@ -112,6 +119,6 @@ fn select<K: TableKey, V: Serialize + DeserializeOwned>(
             .filter(|row| !matches!(row, Ok((_, row)) if tenant_of(row) != *tenant))
             .take(*most)
             .collect(),
-        None | Some(Selection::GroupsOf(_)) => following(None).collect(),
+        None | Some(Selection::GroupsOf(_) | Selection::WithIds(_)) => following(None).collect(),
     }
 }

@@ -58,7 +58,7 @@ pub fn run(options: Options) -> Result<()> {
 }
 
 async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
-    let tenants = servers.tenant_usages().await?;
+    let tenants = servers.tenant_usages(None).await?;
     if json {
         return write_json(&tenants.iter().map(to_json).collect::<Vec<_>>());
     }
@@ -83,7 +83,7 @@ fn to_json(of: &TenantUsage) -> Value {
 }
 
 async fn stat(servers: &RemoteMetadata, json: bool, tenant: TenantId) -> Result<()> {
-    let tenants = servers.tenant_usages().await?;
+    let tenants = servers.tenant_usages(Some(tenant)).await?;
     let of = tenants.iter().find(|of| of.tenant == tenant);
     let of = of.context("there is no such tenant; list them with `strongroom tenant ls`")?;
     if json {

@@ -13,6 +13,7 @@ use client::RemoteMetadata;
 use host::duration::{exact_duration, parse_duration};
 use host::stdout::write_line;
 use messages::Sites;
+use messages::accounts::Selection;
 use messages::metadata::{Bucket, BucketTransfers, Dataset, MetadataError};
 use messages::recoding::BucketSpace;
 use messages::usage::{
@@ -201,7 +202,10 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
 
 async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
     let buckets = servers.bucket_usages(None).await?;
-    let (owners, names) = (OwnerNames::ask(servers).await?, names_at(servers).await?);
+    let (owners, names) = (
+        OwnerNames::ask(servers, &buckets).await?,
+        names_at(servers).await?,
+    );
     if json {
         return write_json_with_names(&owners.to_json(&buckets), &names);
     }
@@ -238,7 +242,10 @@ async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
 
 async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result<()> {
     let buckets = buckets_named(servers, name).await?;
-    let (owners, names) = (OwnerNames::ask(servers).await?, names_at(servers).await?);
+    let (owners, names) = (
+        OwnerNames::ask(servers, &buckets).await?,
+        names_at(servers).await?,
+    );
     let (mut values, mut tables) = (owners.to_json(&buckets), Vec::new());
     for (value, of) in values.iter_mut().zip(&buckets) {
         let versions = servers.datasets(of.bucket.id).await?;
@@ -301,14 +308,13 @@ fn version_text(version: &Dataset) -> String {
 struct OwnerNames(std::collections::HashMap<String, String>);
 
 impl OwnerNames {
-    async fn ask(servers: &RemoteMetadata) -> Result<Self> {
-        let users = servers
-            .users(None)
-            .await?
-            .into_iter()
-            .map(|it| (it.id, it.name));
+    async fn ask(servers: &RemoteMetadata, buckets: &[BucketUsage]) -> Result<Self> {
+        let owners = buckets.iter().map(|of| of.bucket.owner.clone());
+        let owners = Some(Selection::WithIds(owners.collect()));
+        let users = servers.users(owners.clone()).await?;
+        let users = users.into_iter().map(|it| (it.id, it.name));
         // Early builds know no roles.
-        let roles = servers.roles(None, None).await.into_iter().flatten();
+        let roles = servers.roles(None, owners).await.into_iter().flatten();
         Ok(Self(
             users
                 .chain(roles.map(|it| (it.id, format!("role/{}", it.name))))

@@ -359,7 +359,7 @@ fn above_its_label_a_gateway_is_told_nothing() {
         }
         refuses_what_is_over_all_labels(&bound, secret_key).await;
         assert_eq!(all.keys(None, None).await.unwrap().len(), 3);
-        assert_eq!(all.tenant_usages().await.unwrap().len(), 1);
+        assert_eq!(all.tenant_usages(None).await.unwrap().len(), 1);
     });
 }
 
@@ -482,7 +482,7 @@ async fn refuses_what_is_over_all_labels(bound: &RemoteMetadata, taken: &str) {
     refused(bound.add_key(new(level(2), None)).await);
     refused(bound.add_key(new(level(1), Some(given))).await);
     refused(bound.remove_user("steward".into()).await);
-    refused(bound.tenant_usages().await);
+    refused(bound.tenant_usages(None).await);
     refused(bound.shares(10).await);
     let tenant = QuotaHolder::Tenant(TENANT);
     refused(bound.set_quota(tenant, QuotaChange::default()).await);
