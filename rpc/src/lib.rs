@@ -17,6 +17,7 @@
 //! What always holds:
 //!
 //! - Only holders of a certificate of the cluster's authority get answers.
+//! - Every wire has TLS. Only the local socket of one host goes on without it after the handshake.
 //! - A caller knows whether a failed call may have been executed ([`CallError`]).
 //! - A silent peer is noticed: both ends of a connection for calls ask for signs of life, and every wait for bulk has a
 //!   limit.

@@ -70,11 +70,12 @@ impl Head {
         let room = usize::try_from(length).ok().filter(|it| *it <= longest);
         let too_long = || malformed(format!("the body has {length} bytes, which is too long"));
         let mut body = Vec::with_capacity(room.ok_or_else(too_long)?);
-        pass(from, length, &mut |piece| {
-            body.extend_from_slice(piece);
-            Ok(())
-        })
-        .await?;
+        let mut rest = from.take(length);
+        while rest.limit() > 0 {
+            if rest.read_buf(&mut body).await? == 0 {
+                return Err(cut_short());
+            }
+        }
         Ok(body.into())
     }
 

@@ -6,6 +6,7 @@
 //! The unbuffered interface of rustls 0.23 would save the receiver one more copy, but add one for the sender.
 
 use super::answer::{Head, TakePiece};
+use crate::connection::addresses::TransportStream;
 use crate::connection::dial::{Stream, error_with_causes};
 use crate::connection::large_io::allow_large_writes;
 use crate::connection::socket::Segments;
@@ -16,11 +17,13 @@ use hyper::{Method, StatusCode};
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::task::Poll;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tracing::Span;
 
 /// The longest body that says why a call was refused.
 const MAX_REFUSAL_BYTES: usize = 64 << 10;
+/// For heads and short answers on the local socket. Longer reads bypass it.
+const LOCAL_BUFFER_BYTES: usize = 32 << 10;
 
 #[derive(Clone, Debug)]
 pub struct BulkRequest {
@@ -84,10 +87,13 @@ pub(super) enum AttemptError {
     Broken(String),
 }
 
+trait BufferedStream: AsyncBufRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncBufRead + AsyncWrite + Send + Unpin> BufferedStream for T {}
+
 /// Dropping it closes it at once.
 pub(super) struct Connection {
-    /// On the heap, because the futures of calls hold a connection several times.
-    stream: Box<Stream>,
+    stream: Box<dyn BufferedStream>,
     pub(super) segments: Segments,
 }
 
@@ -96,6 +102,13 @@ impl Connection {
         allow_large_writes(stream.get_mut().1);
         Self {
             stream: Box::new(stream),
+            segments,
+        }
+    }
+
+    pub(super) fn local(socket: Box<dyn TransportStream>, segments: Segments) -> Self {
+        Self {
+            stream: Box::new(BufReader::with_capacity(LOCAL_BUFFER_BYTES, socket)),
             segments,
         }
     }

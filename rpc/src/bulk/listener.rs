@@ -3,15 +3,18 @@
 use super::callers::Callers;
 use super::{ALLOWED_CONNECTIONS, ALPN_HTTP_1_1};
 use crate::connection::accept::{
-    ConnectionSource, ListenerHandle, TlsEntrance, accept_connections, listen_tcp,
+    AuthenticatedCaller, ConnectionSource, ListenerHandle, TlsEntrance, accept_connections,
+    listen_tcp,
 };
 use crate::connection::addresses::TransportStream;
 use crate::connection::large_io::allow_large_writes;
+use crate::connection::local::LocalName;
 use crate::connection::self_wakes::AbsorbSelfWakes;
 use crate::connection::socket::avoid_bbr;
 use crate::connection::throughput::{MinThroughput, StallGuard};
 use crate::service::Service;
-use ca::MutualTls;
+use ca::{Identity, MutualTls};
+use futures::future::join_all;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -64,7 +67,25 @@ impl BulkLimits {
 }
 
 /// Listens for bulk. Dropping it closes the socket and all connections.
-pub struct BulkListener(ListenerHandle);
+pub struct BulkListener {
+    wire: ListenerHandle,
+    local: Option<ListenerHandle>,
+    shared: Shared,
+}
+
+/// What the connections of both sockets share.
+#[derive(Clone)]
+struct Shared {
+    service: Arc<dyn Service>,
+    limits: BulkLimits,
+    callers: Arc<Callers>,
+}
+
+#[derive(Clone)]
+enum Entrance {
+    Wire(TlsEntrance),
+    Local(TlsEntrance),
+}
 
 impl BulkListener {
     /// Listens on a TCP address.
@@ -93,44 +114,63 @@ impl BulkListener {
         service: Arc<dyn Service>,
         limits: BulkLimits,
     ) -> Self {
-        let entrance = TlsEntrance::new(tls, ALPN_HTTP_1_1);
-        Self(ListenerHandle::spawn(address, |stopped| {
-            serve(source, entrance, service, limits, stopped)
-        }))
+        let entrance = Entrance::Wire(TlsEntrance::new(tls, ALPN_HTTP_1_1));
+        let callers = Callers::new(limits.connections);
+        let shared = Shared {
+            service,
+            limits,
+            callers,
+        };
+        let serving = |stopped| serve(source, entrance, shared.clone(), stopped);
+        Self {
+            wire: ListenerHandle::spawn(address, serving),
+            local: None,
+            shared,
+        }
+    }
+
+    /// Serves also on the local socket of `own`, with the same service and limits.
+    ///
+    /// # Errors
+    /// When another process has taken the socket's name.
+    pub fn listen_locally(&mut self, own: &Identity, tls: MutualTls) -> io::Result<()> {
+        let name = LocalName::of(own)?;
+        let (source, entrance) = (name.listen()?, TlsEntrance::local(tls, &name));
+        let (entrance, shared) = (Entrance::Local(entrance), self.shared.clone());
+        let serving = |stopped| serve(source, entrance, shared, stopped);
+        self.local = Some(ListenerHandle::spawn(self.address(), serving));
+        Ok(())
     }
 
     /// The address, with the port that the system chose.
     pub fn address(&self) -> SocketAddr {
-        self.0.address()
+        self.wire.address()
     }
 
     /// Accepts no new requests, and lets those in progress finish within the drain time. Then closes all connections,
     /// and returns when no task is left.
     pub async fn close(&self) {
-        self.0.close().await;
+        join_all(
+            self.local
+                .iter()
+                .chain([&self.wire])
+                .map(ListenerHandle::close),
+        )
+        .await;
     }
 }
 
 async fn serve(
     source: impl ConnectionSource,
-    entrance: TlsEntrance,
-    service: Arc<dyn Service>,
-    limits: BulkLimits,
+    entrance: Entrance,
+    shared: Shared,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let callers = Callers::new(limits.connections);
+    let limits = &shared.limits;
     let mut connections = JoinSet::new();
     let stopping = stopped.clone();
-    let serve = |stream| {
-        serve_connection(
-            stream,
-            entrance.clone(),
-            Arc::clone(&service),
-            limits.clone(),
-            Arc::clone(&callers),
-            stopping.clone(),
-        )
-    };
+    let serve =
+        |stream| serve_connection(stream, entrance.clone(), shared.clone(), stopping.clone());
     tokio::select! {
         () = accept_connections(&source, limits.connections, &mut connections, serve) => {}
         _ = stopped.wait_for(|stop| *stop) => {}
@@ -150,21 +190,22 @@ async fn serve(
 
 async fn serve_connection(
     stream: Box<dyn TransportStream>,
-    entrance: TlsEntrance,
-    service: Arc<dyn Service>,
-    limits: BulkLimits,
-    callers: Arc<Callers>,
+    entrance: Entrance,
+    Shared {
+        service,
+        limits,
+        callers,
+    }: Shared,
     mut stopped: watch::Receiver<bool>,
 ) -> io::Result<()> {
-    let (stream, caller) = tokio::select! {
-        accepted = entrance.handshake(stream) => accepted?,
+    let entered = tokio::select! {
+        entered = entrance.enter(stream) => entered?,
         // No request is in progress yet, and a silent peer must not delay the end.
-        _ = stopped.wait_for(|stop| *stop) => return Ok(()),
+        _ = stopped.wait_for(|stop| *stop) => None,
     };
-    let Some(mut stream) = entrance.unless_side_protocol(stream, &caller).await? else {
+    let Some((stream, caller)) = entered else {
         return Ok(());
     };
-    allow_large_writes(stream.get_mut().1);
     let seat = Arc::new(callers.seat(caller.identity().clone()));
     let (calling, seated) = (caller.clone(), Arc::clone(&seat));
     let handle = service_fn(move |request| {
@@ -196,4 +237,23 @@ async fn serve_connection(
         connection.await
     };
     caller.serve(served).await
+}
+
+impl Entrance {
+    /// The stream for requests, and who makes them. `None`: the connection was for a side protocol.
+    async fn enter(
+        &self,
+        stream: Box<dyn TransportStream>,
+    ) -> io::Result<Option<(Box<dyn TransportStream>, AuthenticatedCaller)>> {
+        let entrance = match self {
+            Self::Local(entrance) => return entrance.handshake_locally(stream).await.map(Some),
+            Self::Wire(entrance) => entrance,
+        };
+        let (stream, caller) = entrance.handshake(stream).await?;
+        let Some(mut stream) = entrance.unless_side_protocol(stream, &caller).await? else {
+            return Ok(None);
+        };
+        allow_large_writes(stream.get_mut().1);
+        Ok(Some((Box::new(stream), caller)))
+    }
 }

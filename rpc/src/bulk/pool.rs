@@ -15,6 +15,7 @@ use super::turns::Turns;
 use crate::connection::addresses::AddressResolver;
 use crate::connection::dial::{CallError, Dialer, error_with_causes};
 use crate::connection::link::{Doubt, SLOW_AFTER};
+use crate::connection::local::LocalName;
 use crate::connection::socket::Segments;
 use crate::trace;
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use ca::{Credentials, Identity};
 use hyper::StatusCode;
 use messages::trouble::Complaint;
 use parking_lot::Mutex;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -39,6 +41,8 @@ pub struct PoolLimits {
     /// After this time, an idle connection is not used again. It must be shorter than the time after which servers
     /// close idle connections.
     pub idle: Duration,
+    /// Whether connections take the server's local socket where they can.
+    pub local_socket: bool,
 }
 
 impl Default for PoolLimits {
@@ -48,6 +52,7 @@ impl Default for PoolLimits {
             connect: Duration::from_secs(3),
             answer: Duration::from_secs(20),
             idle: Duration::from_secs(30),
+            local_socket: false,
         }
     }
 }
@@ -55,6 +60,7 @@ impl Default for PoolLimits {
 /// Connections to one server. Dropping the pool closes them.
 pub struct ConnectionPool {
     dialer: Arc<Dialer>,
+    local: Option<LocalName>,
     limits: PoolLimits,
     turns: Turns,
     idle: Mutex<Vec<(Connection, Instant)>>,
@@ -72,6 +78,7 @@ impl ConnectionPool {
         limits: PoolLimits,
     ) -> Result<Self, rustls::Error> {
         Ok(Self {
+            local: LocalName::of(&peer).ok().filter(|_| limits.local_socket),
             dialer: Dialer::new(credentials, peer, addresses, ALPN_HTTP_1_1)?,
             turns: Turns::new(limits.connections),
             limits,
@@ -82,6 +89,14 @@ impl ConnectionPool {
     /// The server.
     pub fn peer(&self) -> &Identity {
         self.dialer.peer()
+    }
+
+    /// Whether new connections take the server's local socket.
+    pub async fn is_local(&self) -> bool {
+        match &self.local {
+            Some(name) => name.connect().await.is_ok(),
+            None => false,
+        }
     }
 
     /// What is wrong with the link to the server.
@@ -203,8 +218,18 @@ impl ConnectionPool {
 
     /// A new connection, or why there is none.
     async fn connect(&self, segments: Segments) -> Result<Connection, String> {
-        match timeout(self.limits.connect, self.dialer.connect(segments.into())).await {
-            Ok(Ok(stream)) => Ok(Connection::over(stream, segments)),
+        let connect = async {
+            if let Some(name) = &self.local
+                && let Some(socket) = self.dialer.connect_locally(name).await?
+            {
+                return Ok(Connection::local(socket, segments));
+            }
+            let stream = self.dialer.connect(segments.into()).await?;
+            io::Result::Ok(Connection::over(stream, segments))
+        };
+        // On the heap, because each call would otherwise have room for two handshakes.
+        match timeout(self.limits.connect, Box::pin(connect)).await {
+            Ok(Ok(connection)) => Ok(connection),
             Ok(Err(error)) => Err(error_with_causes(&error)),
             Err(_) => Err("connecting takes too long".to_owned()),
         }

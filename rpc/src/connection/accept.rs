@@ -6,6 +6,7 @@
 use crate::connection::CHANNEL_BINDING_LABEL;
 use crate::connection::addresses::TransportStream;
 use crate::connection::large_io::LargeReads;
+use crate::connection::local::LocalName;
 use crate::connection::side_protocols::{self, ALPN_ECHO, ALPN_RELAY, Relay};
 use crate::service::{CallResponse, ChannelBinding, Request, Service, make_response};
 use crate::trace;
@@ -18,6 +19,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -201,6 +203,16 @@ impl TlsEntrance {
         }
     }
 
+    /// For the local socket, which has no side protocols.
+    pub(crate) fn local(mut tls: MutualTls, name: &LocalName) -> Self {
+        tls.config.alpn_protocols = vec![name.protocol.clone()];
+        Self {
+            tls: TlsAcceptor::from(Arc::new(tls.config)),
+            admission: tls.admission,
+            relay: Arc::default(),
+        }
+    }
+
     /// Serves a connection for an echo or a relay to its end. Returns any other one.
     pub(crate) async fn unless_side_protocol(
         &self,
@@ -225,7 +237,28 @@ impl TlsEntrance {
         &self,
         stream: Box<dyn TransportStream>,
     ) -> io::Result<(ServerStream, AuthenticatedCaller)> {
-        let stream: Box<dyn TransportStream> = Box::new(LargeReads::new(stream));
+        self.authenticate(Box::new(LargeReads::new(stream))).await
+    }
+
+    /// The same on the local socket, which is returned without TLS.
+    pub(crate) async fn handshake_locally(
+        &self,
+        stream: Box<dyn TransportStream>,
+    ) -> io::Result<(Box<dyn TransportStream>, AuthenticatedCaller)> {
+        let (mut stream, caller) = self.authenticate(stream).await?;
+        if stream.get_ref().1.alpn_protocol().is_none() {
+            return Err(io::Error::other("the caller named no protocol"));
+        }
+        // The caller has read all records of TLS when it has this byte.
+        stream.write_u8(0).await?;
+        stream.flush().await?;
+        Ok((stream.into_inner().0, caller))
+    }
+
+    async fn authenticate(
+        &self,
+        stream: Box<dyn TransportStream>,
+    ) -> io::Result<(ServerStream, AuthenticatedCaller)> {
         let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.tls.accept(stream)).await;
         let stream =
             accepted.map_err(|_| io::Error::other("the TLS handshake takes too long"))??;

@@ -3,6 +3,7 @@
 use crate::connection::addresses::{AddressResolver, TransportStream};
 use crate::connection::large_io::LargeReads;
 use crate::connection::link::{self, Doubt, Echo, Examination, Link};
+use crate::connection::local::LocalName;
 use crate::connection::side_protocols::{self, ALPN_RELAY, MAX_ECHO_ROUNDS};
 use crate::connection::socket::{ResendMeter, Segments, SocketOptions};
 use ca::{Credentials, Identity};
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -79,7 +81,24 @@ impl Dialer {
         self.secure(&self.tls, socket).await
     }
 
-    /// The same, through the server of another dialer.
+    /// The same by the server's local socket, which is returned without TLS. `None`: this process cannot reach it.
+    pub(crate) async fn connect_locally(
+        &self,
+        name: &LocalName,
+    ) -> io::Result<Option<Box<dyn TransportStream>>> {
+        let Ok(socket) = name.connect().await else {
+            return Ok(None);
+        };
+        let tls = self.tls_offering(vec![name.protocol.clone()]);
+        let mut stream = tls.connect(self.peer.server_name(), socket).await?;
+        if stream.get_ref().1.alpn_protocol() != Some(&name.protocol) {
+            return Err(io::Error::other("the local socket leads to another host"));
+        }
+        stream.read_u8().await?;
+        Ok(Some(stream.into_inner().0))
+    }
+
+    /// As [`Self::connect`], through the server of another dialer.
     pub(crate) async fn connect_through(&self, relay: &Self) -> io::Result<Stream> {
         let socket = relay.socket(Segments::for_link(relay.symptom())).await?;
         let tls = relay.tls_offering(vec![ALPN_RELAY.to_vec()]);

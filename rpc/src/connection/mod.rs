@@ -5,6 +5,7 @@ pub(crate) mod addresses;
 pub(crate) mod dial;
 pub(crate) mod large_io;
 pub(crate) mod link;
+pub(crate) mod local;
 pub(crate) mod self_wakes;
 pub(crate) mod side_protocols;
 pub(crate) mod socket;

@@ -17,7 +17,7 @@ mod budget;
 mod handler;
 mod meter;
 
-use ca::{Credentials, Role};
+use ca::{Credentials, Identity, Role};
 use handler::RequestHandler;
 use machine::Machine;
 use messages::{ScrubService, ShardStore};
@@ -153,6 +153,17 @@ impl ShardServer {
         let listener = BulkListener::bind(address, tls, requests, limits.bulk).await;
         let listener = listener.map_err(|source| ServeError::Listen { address, source })?;
         Ok(Self(listener))
+    }
+
+    /// Serves the gateways of this host also without a wire. If that fails, they use the network address.
+    pub fn listen_locally(&mut self, own: &Identity, credentials: &Credentials) {
+        let tls = credentials.mutual_tls_server(&[Role::Gateway]);
+        let listening = tls
+            .map_err(io::Error::other)
+            .and_then(|tls| self.0.listen_locally(own, tls));
+        if let Err(error) = listening {
+            tracing::warn!(%error, "there is no local socket, so no gateway is near these disks");
+        }
     }
 
     /// The address, with the port that was chosen.

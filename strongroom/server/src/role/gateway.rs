@@ -427,7 +427,10 @@ impl RunningGateway {
             process.credentials.clone(),
             process.cluster,
             process.storage_nodes(&servers),
-            PoolLimits::default(),
+            PoolLimits {
+                local_socket: true,
+                ..PoolLimits::default()
+            },
             Arc::clone(&servers) as _,
         );
         if let Some(local) = &local {

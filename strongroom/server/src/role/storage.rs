@@ -22,7 +22,7 @@ use crate::disk_folders::discovery::{self, StorageIdentity};
 use crate::disk_folders::folders::DiskFolders;
 use crate::disk_folders::mounts;
 use anyhow::{Context, Result};
-use ca::{PeerCertificate, Role};
+use ca::{Identity, PeerCertificate, Role};
 use client::{RemoteMetadata, StorageNodes, VitalsReporter};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -328,7 +328,9 @@ impl RunningStorageServer {
         let limits = ServeLimits::for_machine(Machine::this());
         let listen = listen_address("listen", &config.listen).await?;
         let shards = ShardServer::start_with(listen, credentials, own, extra, limits);
-        let shards = shards.await?;
+        let mut shards = shards.await?;
+        let server = Identity::server(process.cluster, Role::Storage, identity.node);
+        shards.listen_locally(&server, credentials);
         // Only now, since the leader takes a report for the sign that this server can be reached.
         let node = Arc::clone(&storage.node);
         let vitals = all_servers.map(|all| {
