@@ -1,5 +1,6 @@
 //! The configuration of a client.
 
+use crate::nodes::nearness::Nearness;
 use machine::Machine;
 use seal::Provider;
 use std::cell::RefCell;
@@ -39,6 +40,8 @@ pub struct ClientConfig {
     pub provider: Arc<dyn Provider>,
     /// When downloads read parity to spread their load.
     pub balancing: Balancing,
+    /// What the [`VitalsReporter`](crate::VitalsReporter) has found out about near gateways.
+    pub nearness: Arc<Nearness>,
     /// For the choice of groups, and for the ids of versions. Keys and nonces have sources of their own.
     pub random: RandomSource,
 }
@@ -108,6 +111,7 @@ impl ClientConfig {
             issued_keys_last: Duration::from_secs(120),
             provider: seal::provider::default(),
             balancing: Balancing::WhileProcessorsIdle,
+            nearness: Arc::default(),
             random: RandomSource::system(),
         }
     }

@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
-use types::id::{RequestId, VersionId};
+use types::id::{DiskId, RequestId, VersionId};
 use types::profile::Profile;
 
 /// This many commands keep the metadata service busy. Further ones wait here, in fair order.
@@ -119,6 +119,12 @@ impl ClientContext {
             }
         }
         Ok(known.load(Ordering::Relaxed) >= level)
+    }
+
+    /// Whether a disk is on this gateway's host.
+    pub(crate) fn is_near(&self, disk: DiskId) -> bool {
+        let server = self.groups.server_of(disk);
+        server.is_some_and(|server| self.config.nearness.has_server(server))
     }
 
     /// 64 random bits for a decision.

@@ -72,10 +72,12 @@ pub use error::{
 };
 pub use fair::share::Share;
 pub use fair::turns::{FairTurns, Turn};
+pub use nodes::nearness::Nearness;
 pub use nodes::{BeginScrubError, RemoteStorageNode, ScrubReport, StorageNodes, UnresponsiveNode};
 pub use probe::{ListenerProbe, ProbeTargets};
 pub use read::download::{Download, ObjectBody, ObjectHead};
 pub use read::many::{LocatedRange, ReadMemory, WantedRange};
+pub use read::places::PlacedRange;
 pub use session::metadata_router::{LocalMetadata, MetadataRouter, ROLE_REFUSED, RemoteMetadata};
 pub use session::recalled_buckets::{KnownBucket, RecalledBuckets};
 pub use task::OwnedTask;
@@ -152,6 +154,10 @@ impl Client {
     /// The memory budget of the whole data path.
     pub fn budget(&self) -> &BufferBudget {
         &self.context.budget
+    }
+
+    pub fn nearness(&self) -> &Nearness {
+        &self.context.config.nearness
     }
 
     /// Sets how much of the disks and links this gateway takes while they are short, relative to other gateways: the

@@ -11,11 +11,11 @@
 use crate::context::ClientContext;
 use crate::error::{BucketError, DeleteError, GetError, ListError, PutError};
 use crate::read::download::{Download, ObjectHead};
-use crate::{Client, KnownBucket, StoredObject};
+use crate::{Client, KnownBucket, StoredObject, WantedRange};
 use messages::metadata::{
-    Bucket, DeleteObject, DeletedObject, ListVersions, LocatedVersion, Lookup, LookupRange,
-    MetadataError, ObjectVersion, SetObjectAcl, SetTags, SetVersioning, Tags, VersionPage,
-    VersionTags, Versioning, WriteCondition,
+    Bucket, DeleteObject, DeletedObject, ListVersions, LocatedVersion, LookupRange, MetadataError,
+    ObjectVersion, SetObjectAcl, SetTags, SetVersioning, Tags, VersionPage, VersionTags,
+    Versioning, WriteCondition,
 };
 use types::ObjectKey;
 use types::acl::Acl;
@@ -65,10 +65,10 @@ impl Client {
         version: Option<ObjectVersion>,
         wanted: LookupRange,
     ) -> Result<ObjectHead, GetError> {
-        let found = self
-            .context
-            .look_up_version(bucket.into(), key, version, wanted, true);
-        Ok(ObjectHead::of(&found.await?))
+        let wanted = WantedRange::of_get(bucket.into(), key, version, wanted);
+        Ok(ObjectHead::of(
+            &self.context.look_up_version(&wanted).await?,
+        ))
     }
 
     /// Deletes a version for good. Without `version`, deletes the object: a delete marker becomes its current version.
@@ -172,23 +172,12 @@ impl Client {
 
 impl ClientContext {
     /// Looks a version up, or the current one. Only a lookup without a name in an unversioned bucket can share a call
-    /// with others. `with_fillers` is as in [`Lookup`].
+    /// with others.
     pub(crate) async fn look_up_version(
         &self,
-        known: KnownBucket<'_>,
-        key: &ObjectKey,
-        version: Option<ObjectVersion>,
-        wanted: LookupRange,
-        with_fillers: bool,
+        wanted: &WantedRange<'_>,
     ) -> Result<LocatedVersion, MetadataError> {
-        let lookup = Lookup {
-            with_fillers,
-            bucket: known.bucket.id,
-            key: key.clone(),
-            wanted,
-            version: None,
-            fence: known.fence(),
-        };
+        let (known, version, lookup) = (wanted.bucket, wanted.version, wanted.lookup());
         let found = if version.is_none() && known.bucket.versioning == Versioning::Unversioned {
             let found = self.look_up(lookup).await;
             found.map(|object| LocatedVersion { object, version })

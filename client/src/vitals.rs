@@ -1,6 +1,6 @@
 //! A gateway or a storage server tells the leader what it notices in its own work (`docs/design/repair.md#gray-failures`).
 
-use crate::{RemoteMetadata, StorageNodes};
+use crate::{Nearness, RemoteMetadata, StorageNodes};
 use messages::jobs::JobRecord;
 use messages::metadata::MetadataError;
 use messages::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use types::NodeId;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+const LOCAL_SERVERS_INTERVAL: Duration = Duration::from_secs(5);
 /// While the leader runs an earlier build.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(3);
 /// An election or the search for a detour takes less.
@@ -55,7 +56,7 @@ impl VitalsReporter {
     }
 
     /// Does not end. Asking the servers that the leader misses may take seconds, so it holds up no report.
-    pub async fn run_for_gateway(self, fitness: Arc<GatewayFitness>) {
+    pub async fn run_for_gateway(self, fitness: Arc<GatewayFitness>, nearness: Arc<Nearness>) {
         let (missed, mut to_ask) = watch::channel(Vec::new());
         let found = Mutex::new(Vec::new());
         let report = async {
@@ -64,6 +65,7 @@ impl VitalsReporter {
                 let report = GatewayVitals {
                     vitals: self.vitals(),
                     readable,
+                    near: nearness.report(),
                 };
                 let answer = self.metadata.note_gateway_vitals(self.node, report).await;
                 let pause = pause_after(&answer);
@@ -74,6 +76,7 @@ impl VitalsReporter {
                 if let Some(advice) = advice {
                     *fitness.0.lock() = (Instant::now(), advice.step_aside);
                     missed.send_replace(advice.silent_servers);
+                    nearness.set_gateways(advice.near_gateways);
                 }
                 sleep(pause).await;
             }
@@ -85,7 +88,13 @@ impl VitalsReporter {
                 *found.lock() = readable;
             }
         };
-        futures::join!(report, ask);
+        let look_around = async {
+            loop {
+                nearness.set_servers(self.storage.local_servers().await);
+                sleep(LOCAL_SERVERS_INTERVAL).await;
+            }
+        };
+        futures::join!(report, ask, look_around);
     }
 
     fn vitals(&self) -> Vitals {

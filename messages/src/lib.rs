@@ -24,6 +24,7 @@ pub mod labels;
 pub mod letters;
 pub mod metadata;
 pub mod named_keys;
+pub mod near;
 pub mod origin;
 pub mod policies;
 pub mod recoding;

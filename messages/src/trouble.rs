@@ -7,6 +7,7 @@
 
 use super::healing::Seconds;
 use super::jobs::JobRecord;
+use super::near::NearGateway;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use types::id::{DiskId, NodeId};
@@ -62,6 +63,8 @@ pub struct Advice {
     pub step_aside: Option<Trouble>,
     /// Storage servers that the leader does not hear. The gateway's next report says which of their disks it can read.
     pub silent_servers: Vec<NodeId>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub near_gateways: Vec<NearGateway>,
 }
 
 /// What a gateway reports.
@@ -70,6 +73,9 @@ pub struct GatewayVitals {
     pub vitals: Vitals,
     /// Disks of [`Advice::silent_servers`].
     pub readable: Vec<DiskId>,
+    /// Itself, if it is near any disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub near: Option<NearGateway>,
 }
 
 /// How long a write to a data disk takes at the moment.

@@ -32,8 +32,10 @@ const HEAD: usize = 64 << 10;
 const HEAD_WITHIN: Duration = Duration::from_secs(30);
 
 /// Creates a self-signed certificate for an address.
-pub(crate) fn certificate(folder: &Path, host: &str) -> Result<()> {
-    let made = rcgen::generate_simple_self_signed([host.to_owned()])?;
+/// `hosts` are separated by commas.
+pub(crate) fn certificate(folder: &Path, hosts: &str) -> Result<()> {
+    let made =
+        rcgen::generate_simple_self_signed(Vec::from_iter(hosts.split(',').map(String::from)))?;
     fs::write(folder.join("cert.pem"), made.cert.pem()).context("writing the certificate")?;
     fs::write(folder.join("key.pem"), made.signing_key.serialize_pem()).context("writing its key")
 }

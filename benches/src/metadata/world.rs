@@ -219,6 +219,7 @@ pub(crate) fn whole(bucket: &Bucket, number: u64) -> Lookup {
         version: None,
         fence: None,
         with_fillers: false,
+        purpose: Default::default(),
     }
 }
 

@@ -9,7 +9,7 @@
 //!
 //! Beside it: the group table and the choice of groups (`placement.rs`, `group_choice.rs`), the requests that wait for
 //! each disk (`disk_queue.rs`), what this gateway noticed about disks (`disk_health.rs`, `disk_timing.rs`, `latency.rs`),
-//! the budget for further reads when a disk is late (`hedges.rs`), and scrubs, which concern every server (`scrub.rs`).
+//! the budget for further reads when a disk is late (`hedges.rs`), the servers on its host (`nearness.rs`), and scrubs, which concern every server (`scrub.rs`).
 //!
 //! A disk stays in its server until that server is removed. A newer table is fetched, at most once a second, for a disk
 //! that is unknown or whose server was removed. What always holds: an answer comes from the server that the table
@@ -22,6 +22,7 @@ mod disk_timing;
 mod group_choice;
 pub(crate) mod hedges;
 pub(crate) mod latency;
+pub(crate) mod nearness;
 pub(crate) mod placement;
 mod remote;
 mod scrub;
@@ -165,6 +166,21 @@ impl StorageNodes {
     pub async fn connections_to(&self, node: NodeId) -> Option<Arc<ConnectionPool>> {
         self.expected_disks().await.get(&node)?;
         Some(Arc::clone(&self.remote_node(node)?.pool))
+    }
+
+    /// The servers with disks that this process reaches by their local sockets.
+    pub(crate) async fn local_servers(&self) -> Vec<NodeId> {
+        let mut local = Vec::new();
+        for server in self.expected_disks().await.into_keys() {
+            let is_own = self.own.as_ref().is_some_and(|(own, _)| *own == server);
+            if !is_own
+                && let Some(remote) = self.remote_node(server)
+                && remote.pool.is_local().await
+            {
+                local.push(server);
+            }
+        }
+        local
     }
 
     /// What is wrong with the links to the servers.

@@ -15,7 +15,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use types::id::{DiskId, GroupId};
+use types::id::{DiskId, GroupId, NodeId};
 use types::placement::{Epoch, Group, GroupState, GroupTable, TableUpdate};
 use types::profile::{DiskClass, MAX_SHARDS, Profile};
 
@@ -45,6 +45,7 @@ struct IndexedTable {
     table: Arc<GroupTable>,
     /// For each profile of the table, the positions of its groups that take chunks.
     open: HashMap<Profile, Vec<usize>>,
+    servers: HashMap<DiskId, NodeId>,
 }
 
 /// Counts the chunks that are being written to a group: one for each clone, except the one in the map.
@@ -78,6 +79,10 @@ impl PlacementCache {
     /// The table as it is known now. Empty before the first fetch.
     pub(crate) fn table(&self) -> Arc<GroupTable> {
         Arc::clone(&self.known.read().table)
+    }
+
+    pub(crate) fn server_of(&self, disk: DiskId) -> Option<NodeId> {
+        self.known.read().servers.get(&disk).copied()
     }
 
     /// A table that was fetched after this call, or one newer than `seen` that another caller fetched.
@@ -266,6 +271,7 @@ impl IndexedTable {
             }
         }
         Self {
+            servers: table.disks.iter().map(|it| (it.id, it.node)).collect(),
             table: Arc::new(table),
             open,
         }

@@ -148,7 +148,8 @@ impl<'a> ChunkReader<'a> {
         lengths.eq(expected).then_some(Blocks::Framed(framed))
     }
 
-    /// The shards that have blocks in these rows, best first. With `balanced`, disks with less to do are better.
+    /// The shards that have blocks in these rows, best first. With `balanced`, near disks are better, and then those with
+    /// less to do.
     pub(super) fn sources(&self, rows: &Range<usize>, balanced: bool) -> Vec<usize> {
         let layout = &self.chunk.layout;
         let missing = &self.chunk.run.missing;
@@ -157,6 +158,7 @@ impl<'a> ChunkReader<'a> {
             is_parity: shard >= layout.profile().data_shards(),
             is_unhealthy: self.on_unhealthy_disk(shard),
             is_missing: missing.iter().any(|Slot(slot)| usize::from(*slot) == shard),
+            is_near: balanced && self.context.is_near(self.disk(shard)),
             backlog: match balanced {
                 true => self.context.queues.backlog(self.disk(shard), DiskUse::Read),
                 false => 0,

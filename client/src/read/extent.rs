@@ -18,13 +18,13 @@ use types::manifest::{BlobLocation, ChunkRun, LocatedExtent};
 use types::profile::Profile;
 use types::size::{ByteCount, ByteOffset};
 
-/// The requested range of one blob. Dropping it wipes its key.
+/// The requested range of one blob. Its key is wiped when it and its parts are dropped.
 pub(crate) struct Extent {
-    opener: SegmentOpener,
+    opener: Arc<SegmentOpener>,
     layout: BlobLayout,
     /// The requested bytes of the blob.
     wanted: Range<u64>,
-    chunks: ExtentChunks,
+    chunks: Arc<ExtentChunks>,
 }
 
 enum ExtentChunks {
@@ -104,11 +104,22 @@ impl Extent {
             return Err(inconsistent_answer());
         }
         Ok(Self {
-            opener,
+            opener: Arc::new(opener),
             layout: BlobLayout::new(profile, located.blob_length),
             wanted,
-            chunks,
+            chunks: Arc::new(chunks),
         })
+    }
+
+    /// Some of its requested bytes, counted from the first one.
+    pub(crate) fn part(&self, bytes: Range<u64>) -> Self {
+        assert!(bytes.end <= self.length(), "a part lies inside the extent");
+        Self {
+            opener: Arc::clone(&self.opener),
+            layout: self.layout,
+            wanted: self.wanted.start + bytes.start..self.wanted.start + bytes.end,
+            chunks: Arc::clone(&self.chunks),
+        }
     }
 
     /// How many bytes of it are requested.
@@ -126,7 +137,7 @@ impl Extent {
     }
 
     pub(crate) fn source(&self) -> ExtentSource {
-        match &self.chunks {
+        match &*self.chunks {
             ExtentChunks::Inline(sealed) => ExtentSource::Inline(sealed.clone()),
             ExtentChunks::Coded { layouts, .. } => {
                 let start = ByteOffset::new(self.wanted.start);
@@ -138,7 +149,7 @@ impl Extent {
 
     /// The reads from disks, and the runs that they are in. `None` for an inline blob.
     pub(crate) fn disk_plan(&self) -> Option<(ReadPlan, &[ChunkRun])> {
-        match (self.source(), &self.chunks) {
+        match (self.source(), &*self.chunks) {
             (ExtentSource::Disks(plan), ExtentChunks::Coded { runs, .. }) => Some((plan, runs)),
             _ => None,
         }
@@ -150,7 +161,7 @@ impl Extent {
             runs,
             layouts,
             coders,
-        } = &self.chunks
+        } = &*self.chunks
         else {
             return Err(inconsistent_answer());
         };

@@ -15,14 +15,14 @@
 //! - Extents are read only as long as the answer allows. After that, they are looked up again, because their bytes are
 //!   removed from the disks some time after the version was replaced, deleted or recoded.
 
-use crate::KnownBucket;
 use crate::context::ClientContext;
 use crate::error::{GetError, SlowDownCause};
 use crate::read::extent::{Extent, covered_until, inconsistent_answer};
+use crate::{KnownBucket, WantedRange};
 
 use crate::task::OwnedTask;
 use messages::metadata::{
-    LocatedObject, LocatedVersion, Lookup, LookupRange, MAX_EXTENTS, ObjectVersion,
+    LocatedObject, LocatedVersion, Lookup, LookupPurpose, LookupRange, MAX_EXTENTS, ObjectVersion,
 };
 use messages::origin::Origins;
 use seal::binding::BindingKey;
@@ -115,6 +115,7 @@ impl ObjectLookup {
             wanted,
             version: Some(version),
             fence: None,
+            purpose: LookupPurpose::Read,
         };
         let sent = Instant::now();
         let found = self.origin.clone().scope(self.context.look_up(lookup));
@@ -175,9 +176,8 @@ impl ExtentWindow {
         customer: Option<&OutsideKey>,
     ) -> Result<(LocatedVersion, Range<u64>, Self), GetError> {
         let sent = Instant::now();
-        let mut found = context
-            .look_up_version(known, key, version, wanted, true)
-            .await?;
+        let asked = WantedRange::of_get(known, key, version, wanted);
+        let mut found = context.look_up_version(&asked).await?;
         record_duration(sent);
         let opened = Self::open(
             context,
@@ -236,6 +236,29 @@ impl ExtentWindow {
             extents.append(first);
         }
         Ok((range, extents))
+    }
+
+    /// The extents of a part of the range. None of them may have been taken yet.
+    pub(crate) fn part(&self, range: &Range<u64>) -> Self {
+        let known: u64 = self.ready.iter().map(|extent| extent.length()).sum();
+        let (mut begins, mut ready) = (self.unknown.start - known, VecDeque::new());
+        for extent in &self.ready {
+            let ends = begins + extent.length();
+            let (from, to) = (range.start.max(begins), range.end.min(ends));
+            if from < to {
+                ready.push_back(Arc::new(extent.part(from - begins..to - begins)));
+            }
+            begins = ends;
+        }
+        Self {
+            object: Arc::clone(&self.object),
+            version: self.version,
+            ready,
+            unknown: self.unknown.start.clamp(range.start, range.end)..range.end,
+            lookup: None,
+            early_lookup_failed: false,
+            valid: self.valid,
+        }
     }
 
     /// Forgets the known extents, and goes on with the rest of the range from `start` on.

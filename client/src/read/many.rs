@@ -26,7 +26,8 @@ use crate::{Client, KnownBucket};
 use bytes::Bytes;
 use futures::future::{join_all, try_join, try_join_all};
 use messages::metadata::{
-    LocatedObject, Lookup, LookupRange, MAX_LOOKUPS, MetadataError, ObjectVersion,
+    Erasure, LocatedObject, Lookup, LookupPurpose, LookupRange, MAX_LOOKUPS, MetadataError,
+    ObjectVersion,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -56,6 +57,7 @@ pub struct WantedRange<'b> {
     pub range: LookupRange,
     /// As in [`Lookup`].
     pub with_fillers: bool,
+    pub purpose: LookupPurpose,
 }
 
 /// A range that was looked up, and not read.
@@ -71,6 +73,7 @@ pub struct LocatedRange {
     /// The range, as far as the object has it.
     pub range: Range<u64>,
     extents: ExtentWindow,
+    erased: Option<Box<Erasure>>,
 }
 
 /// Memory for ranges that are read. Dropping it returns it.
@@ -83,40 +86,9 @@ impl Client {
     /// Looks ranges up, and reads nothing. They share calls. The answers are in the order of
     /// `wanted`.
     pub async fn locate(&self, wanted: &[WantedRange<'_>]) -> Vec<Result<LocatedRange, GetError>> {
-        if wanted.is_empty() {
-            return Vec::new();
-        }
         let sent = Instant::now();
-        let context = &self.context;
-        let lookups = wanted.iter().filter(|one| one.version.is_none());
-        let lookups = lookups.map(|one| Lookup {
-            with_fillers: one.with_fillers,
-            bucket: one.bucket.bucket.id,
-            key: one.key.clone(),
-            wanted: one.range,
-            version: None,
-            fence: one.bucket.fence(),
-        });
-        let versions = wanted.iter().filter(|one| one.version.is_some());
-        let versions = versions.map(async |one| {
-            let (range, fillers) = (one.range, one.with_fillers);
-            let found = context.look_up_version(one.bucket, &one.key, one.version, range, fillers);
-            found.await.map(|found| found.object)
-        });
-        let (current, named) = tokio::join!(
-            context.look_up_several(lookups.collect()),
-            join_all(versions)
-        );
-        record_duration(sent);
-        let (mut current, mut named) = (current.into_iter(), named.into_iter());
         let mut located = Vec::with_capacity(wanted.len());
-        for one in wanted {
-            let found = match one.version {
-                None => current.next(),
-                Some(_) => named.next(),
-            };
-            let found = found.expect("there is an answer to each lookup");
-            one.bucket.note(&found);
+        for (one, found) in wanted.iter().zip(self.context.look_up_wanted(wanted).await) {
             located.push(self.open_range(one, found, sent).await);
         }
         located
@@ -145,6 +117,7 @@ impl Client {
             object_length: found.length,
             range,
             extents,
+            erased: found.attributes.erased,
         })
     }
 
@@ -217,6 +190,32 @@ impl LocatedRange {
         self.range.end - self.range.start
     }
 
+    /// A piece of it, as a lookup of that piece would find it. The piece is shortened if this range ends earlier.
+    ///
+    /// # Errors
+    /// When the piece does not begin in this range, or is erased.
+    pub fn piece(&self, piece: &Range<u64>, with_fillers: bool) -> Result<Self, GetError> {
+        if !self.range.contains(&piece.start) {
+            let length = self.object_length;
+            return Err(GetError::RangeNotSatisfiable { length });
+        }
+        let range = piece.start..piece.end.clamp(piece.start, self.range.end);
+        let erased = self.erased.as_ref().filter(|_| !with_fillers);
+        if let Some(erased) = erased.filter(|it| it.covers(&range)) {
+            return Err(MetadataError::Erased(erased.destruction).into());
+        }
+        Ok(Self {
+            version: self.version,
+            etag: self.etag.clone(),
+            former_etags: self.former_etags.clone(),
+            named_key: self.named_key.clone(),
+            object_length: self.object_length,
+            extents: self.extents.part(&range),
+            range,
+            erased: self.erased.clone(),
+        })
+    }
+
     /// Whether it is at most this long, and [`Client::read_ranges`] can read all of it.
     pub fn is_small(&self, most: u64) -> bool {
         self.length() <= most && self.extents.is_complete()
@@ -229,7 +228,72 @@ impl LocatedRange {
     }
 }
 
+impl<'b> WantedRange<'b> {
+    /// As a GET or a HEAD asks for it.
+    pub(crate) fn of_get(
+        bucket: KnownBucket<'b>,
+        key: &ObjectKey,
+        version: Option<ObjectVersion>,
+        range: LookupRange,
+    ) -> Self {
+        Self {
+            bucket,
+            key: key.clone(),
+            version,
+            range,
+            with_fillers: true,
+            purpose: LookupPurpose::Read,
+        }
+    }
+
+    /// Without the version's name, which travels beside a lookup.
+    pub(crate) fn lookup(&self) -> Lookup {
+        Lookup {
+            bucket: self.bucket.bucket.id,
+            key: self.key.clone(),
+            wanted: self.range,
+            version: None,
+            fence: self.bucket.fence(),
+            with_fillers: self.with_fillers,
+            purpose: self.purpose,
+        }
+    }
+}
+
 impl ClientContext {
+    /// The answers are in the order of `wanted`.
+    pub(super) async fn look_up_wanted(
+        &self,
+        wanted: &[WantedRange<'_>],
+    ) -> Vec<Result<LocatedObject, MetadataError>> {
+        if wanted.is_empty() {
+            return Vec::new();
+        }
+        let sent = Instant::now();
+        let lookups = wanted.iter().filter(|one| one.version.is_none());
+        let versions = wanted.iter().filter(|one| one.version.is_some());
+        let versions = versions.map(async |one| {
+            let found = self.look_up_version(one).await;
+            found.map(|found| found.object)
+        });
+        let (current, named) = tokio::join!(
+            self.look_up_several(lookups.map(WantedRange::lookup).collect()),
+            join_all(versions)
+        );
+        record_duration(sent);
+        let (mut current, mut named) = (current.into_iter(), named.into_iter());
+        let answer = |one: &WantedRange<'_>| {
+            let found = match one.version {
+                None => current.next(),
+                Some(_) => named.next(),
+            };
+            let found = found.expect("there is an answer to each lookup");
+            one.bucket.note(&found);
+            found
+        };
+        wanted.iter().map(answer).collect()
+    }
+
     /// Looks current versions up, in as few calls as possible to each server whose share they are. There is an answer
     /// to each lookup, in order.
     async fn look_up_several(

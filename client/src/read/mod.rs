@@ -5,7 +5,7 @@
 //!                                      `-> chunk_reader -> the queue of each disk
 //! ```
 //!
-//! `many` reads many small ranges together.
+//! `many` reads many small ranges together. `places` only tells which servers have a range.
 //!
 //! No plaintext is returned before its segment's tag was checked. `sealed_blob` reads for recoding, and opens nothing.
 
@@ -18,6 +18,7 @@ mod extent_window;
 mod fetch;
 mod fetched;
 pub(crate) mod many;
+pub(crate) mod places;
 mod plan;
 pub(crate) mod sealed_blob;
 mod source_choice;

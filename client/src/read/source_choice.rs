@@ -2,7 +2,8 @@
 //!
 //! Any k shards give the whole chunk for the same bytes on the wire. Data shards need no decoding, so they come first. But
 //! a long download stays in one group, and would leave the links of its parity shards idle. So a parity shard takes the
-//! place of a data shard whose disk has clearly more to do.
+//! place of a data shard whose disk has clearly more to do. A disk on the gateway's own host needs no link, and comes before
+//! all that.
 
 /// What is known about the disk of a shard.
 #[derive(Clone, Copy, Debug)]
@@ -13,6 +14,7 @@ pub(super) struct Source {
     pub(super) is_unhealthy: bool,
     /// The commit has recorded the shard as missing. It may have been repaired since.
     pub(super) is_missing: bool,
+    pub(super) is_near: bool,
     /// Bytes that this gateway has requested and not received. 0 if they should not count.
     pub(super) backlog: usize,
 }
@@ -24,7 +26,12 @@ pub(super) fn rank(mut sources: Vec<Source>, bytes: usize) -> Vec<usize> {
             true => source.backlog + source.backlog / 8 + bytes / 2,
             false => source.backlog,
         };
-        (source.is_unhealthy, source.is_missing, backlog)
+        (
+            source.is_unhealthy,
+            source.is_missing,
+            !source.is_near,
+            backlog,
+        )
     });
     sources.iter().map(|source| source.shard).collect()
 }
@@ -33,7 +40,7 @@ pub(super) fn rank(mut sources: Vec<Source>, bytes: usize) -> Vec<usize> {
 mod tests {
     use super::*;
 
-    /// Method: 4+2, with each disk's backlog in shards. `x` is unhealthy, `m` missing.
+    /// Method: 4+2, with each disk's backlog in shards. `x` is unhealthy, `m` missing, and `n` near with a long queue.
     #[test]
     fn the_best_four_by_cases() {
         for (disks, expected) in [
@@ -45,13 +52,16 @@ mod tests {
             ("0 x 0 0 9 5", [0, 2, 3, 5]),
             ("9 9 9 9 m x", [0, 1, 2, 3]),
             ("x x m 0 0 0", [2, 3, 4, 5]),
+            ("n 1 1 1 0 0", [0, 1, 4, 5]),
+            ("0 0 0 0 0 n", [0, 1, 2, 5]),
         ] {
             let source = |(shard, disk): (usize, &str)| Source {
                 shard,
                 is_parity: shard >= 4,
                 is_unhealthy: disk == "x",
                 is_missing: disk == "m",
-                backlog: disk.parse().unwrap_or(0) * 100,
+                is_near: disk == "n",
+                backlog: disk.replace('n', "50").parse().unwrap_or(0) * 100,
             };
             let mut best = rank(disks.split(' ').enumerate().map(source).collect(), 100);
             best.truncate(4);

@@ -29,6 +29,7 @@ async fn locate(
 ) -> Vec<Result<LocatedRange, GetError>> {
     let wanted = wanted.iter().map(|(name, range)| WantedRange {
         with_fillers: false,
+        purpose: Default::default(),
         bucket: (&world.bucket).into(),
         key: key(name),
         version: None,

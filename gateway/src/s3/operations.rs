@@ -52,6 +52,7 @@ macro_rules! settings {
 static OPERATIONS: &[Operation] = operations! {
     BatchGetObjects             POST   Bucket  ["batch"]                        batch::get(body);
     BatchPutObjects             PUT    Bucket  ["batch"]                        batch::put(body);
+    GetNearGateways             POST   Bucket  ["near"]                         batch::hints(body);
     ListObjectDigests           GET    Bucket  ["digests"]                      digests::list();
     ListTransfers               GET    Bucket  ["transfers"]                    transfer::list();
     ExportDatasetVersion        POST   Bucket  ["export"]                       transfer::export(body);

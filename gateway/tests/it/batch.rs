@@ -8,18 +8,18 @@ use std::process::Command;
 use tar::{Archive, Builder, EntryType, Header};
 
 /// The name of an entry, its mark if it is missing, and its data.
-type Entry = (String, Option<String>, Vec<u8>);
+pub(crate) type Entry = (String, Option<String>, Vec<u8>);
 
-fn batch(lines: &str) -> Ask {
+pub(crate) fn batch(lines: &str) -> Ask {
     ask("POST", "/bucket").query("batch", "").body(lines)
 }
 
-fn marking(lines: &str) -> Ask {
+pub(crate) fn marking(lines: &str) -> Ask {
     batch(lines).header("x-strongroom-missing", "mark")
 }
 
 /// The entries of a complete answer.
-fn entries(reply: &Reply) -> Vec<Entry> {
+pub(crate) fn entries(reply: &Reply) -> Vec<Entry> {
     assert_eq!(
         reply.status,
         200,
@@ -51,13 +51,13 @@ fn entries(reply: &Reply) -> Vec<Entry> {
     read.collect()
 }
 
-fn data(length: usize) -> Vec<u8> {
+pub(crate) fn data(length: usize) -> Vec<u8> {
     (0..length)
         .map(|at| u8::try_from(at * 7 % 251).expect("a byte"))
         .collect()
 }
 
-async fn put(at: SocketAddr, path: &str, body: impl Into<Vec<u8>>) -> Reply {
+pub(crate) async fn put(at: SocketAddr, path: &str, body: impl Into<Vec<u8>>) -> Reply {
     let reply = ask("PUT", path).body(body).send(at).await;
     assert_eq!(reply.status, 200, "{}", reply.text());
     reply

@@ -38,6 +38,7 @@ mod memory_log;
 mod metadata;
 mod misplaced_xml;
 mod multipart;
+mod near;
 mod newer_api;
 mod non_interference;
 mod notifications;

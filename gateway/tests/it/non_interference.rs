@@ -3,12 +3,13 @@
 use crate::cluster::{ACCESS_KEY, FOREIGN_KEY, HIGH_KEY, OTHER_KEY, World};
 use crate::iam::{ALL, allow, iam};
 use crate::label::by;
+use crate::near::set_near_gateways;
 use crate::wire::{Ask, Reply, ask};
 use ca::{Authority, Identity, Role};
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
 use std::collections::BTreeSet;
-use types::{ClusterId, NodeId};
+use types::{ClusterId, Label, NodeId};
 
 const BUCKETS: [&str; 2] = ["corpus", "plans"];
 const OBJECTS: [&str; 3] = ["a", "b", "c/d"];
@@ -19,7 +20,7 @@ const UNIQUE_HEADERS: [&str; 3] = ["date", "x-amz-request-id", "x-amz-id-2"];
 const UNIQUE_ELEMENTS: [&str; 3] = ["RequestId", "HostId", "SecretAccessKey"];
 /// Elements with random ids. They are compared by the order in which they first appear.
 const ID_ELEMENTS: [&str; 4] = ["VersionId", "UploadId", "ID", "AccessKeyId"];
-const OPERATIONS: usize = 36;
+const OPERATIONS: usize = 38;
 
 /// One request of a trace.
 #[derive(Clone, Debug)]
@@ -112,7 +113,11 @@ impl Observer {
             33 => on_bucket("POST", "batch", "")
                 .header("x-strongroom-missing", "mark")
                 .body(r#"{"bucket":"plans","key":"a"}"#),
-            34 => iam(key, &[("Action", "CreateAccessKey")]),
+            34 => ask("PUT", format!("/{bucket}/large")).body(vec![b'x'; 1 << 20]),
+            35 => on_bucket("POST", "near", "")
+                .header("x-strongroom-missing", "mark")
+                .body(r#"{"bucket":"plans","key":"large"}"#),
+            36 => iam(key, &[("Action", "CreateAccessKey")]),
             _ => iam(
                 key,
                 &[
@@ -141,7 +146,8 @@ impl Observer {
             text = signed.to_owned();
         }
         let ids = ID_ELEMENTS.iter().flat_map(|name| reply.all(name));
-        let identities = text.split(r#""identity":""#).skip(1);
+        let identities = [r#""identity":""#, r#""pin":""#].into_iter();
+        let identities = identities.flat_map(|field| text.split(field).skip(1));
         let identities = identities.filter_map(|rest| rest.split('"').next());
         let headers = ["x-amz-version-id", "x-strongroom-dataset-identity"];
         let others = identities.chain(headers.into_iter().filter_map(|name| reply.header(name)));
@@ -182,6 +188,9 @@ async fn open_world() -> World {
     let credentials = authority.credentials(&server, &[]).expect("issued");
     world.service.core.sign_with(credentials);
     allow(&world, "tester", ALL).await;
+    // So many that no reader is a crowd, which would depend on the time.
+    let gateways = (1..100).map(|id| (id, (id % 2 == 0).then(Label::default)));
+    set_near_gateways(&world, &Vec::from_iter(gateways)).await;
     world
 }
 
@@ -220,7 +229,7 @@ fn nothing_above_a_label_shows_below_it() {
     let run = |trace: &[Step]| runtime.block_on(async { answers(open_world().await, trace).await });
     let seed = std::env::var("STRONGROOM_SEED").map_or(1, |seed| seed.parse().expect("a number"));
     let mut runner = TestRunner::new(ProptestConfig {
-        cases: 6,
+        cases: 10,
         rng_seed: RngSeed::Fixed(seed),
         failure_persistence: None,
         max_shrink_iters: 200,

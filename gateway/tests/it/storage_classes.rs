@@ -75,6 +75,7 @@ impl Lab {
             version: None,
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         let extents = self
             .world

@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use types::attributes::Attributes;
 use types::id::{BucketId, VersionId};
-use types::manifest::LocatedExtent;
+use types::manifest::{ChunkRun, LocatedExtent};
 use types::name::ObjectKey;
+use types::profile::Profile;
 use types::size::{ByteCount, ByteOffset};
 
 /// The range of an object that a lookup requests.
@@ -65,6 +66,47 @@ pub struct Lookup {
     /// A range inside an erased member is answered, too. Otherwise it is refused, so that no loader gets zeros.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub with_fillers: bool,
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub purpose: LookupPurpose,
+}
+
+/// What the gateway does with the requested range.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LookupPurpose {
+    #[default]
+    Read,
+    /// It reads pieces that have so many bytes together. The last piece ends with the range.
+    Pieces(ByteCount),
+    /// It reads nothing. The answer has `places` instead of extents, and so no key.
+    Places,
+}
+
+/// Where an extent of an object lies on the disks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtentPlace {
+    pub object_offset: ByteOffset,
+    pub blob_offset: ByteOffset,
+    pub length: ByteCount,
+    pub blob_length: ByteCount,
+    pub profile: Profile,
+    /// Those of the requested range.
+    pub runs: Vec<ChunkRun>,
+}
+
+impl Lookup {
+    /// How many bytes are read, if the object has these bytes of the requested range.
+    pub fn bytes_read(&self, found: &Range<u64>) -> ByteCount {
+        let all = found.end - found.start;
+        ByteCount::new(match (self.purpose, self.wanted) {
+            (LookupPurpose::Places, _) => 0,
+            (LookupPurpose::Pieces(bytes), LookupRange::Range(_, asked)) => {
+                let lacking = asked.get().saturating_sub(all);
+                // Keys are released, so the audit must show a read.
+                bytes.get().saturating_sub(lacking).max(1).min(all)
+            }
+            _ => all,
+        })
+    }
 }
 
 /// The answer to a lookup.
@@ -78,7 +120,7 @@ pub struct LocatedObject {
     /// Where the requested range begins.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub first: ByteOffset,
-    /// The length of the requested range.
+    /// [How many bytes are read](Lookup::bytes_read).
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub wanted: ByteCount,
     /// The number of its parts. 0 for an object from a single PUT.
@@ -90,6 +132,9 @@ pub struct LocatedObject {
     /// The extents of the requested range, in order. At most [`MAX_EXTENTS`]: if they end before the range does, look
     /// this version up again from there on.
     pub extents: Vec<LocatedExtent>,
+    /// For [`LookupPurpose::Places`]: those of the same extents that are on disks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub places: Vec<ExtentPlace>,
     /// For how many milliseconds the extents may be read, counted from when the lookup was *sent*. To read longer, look
     /// this version up again before. 0: there is no limit.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
@@ -107,6 +152,31 @@ pub const MAX_LOOKUPS: usize = 64;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pieces_count_as_far_as_the_object_has_them() {
+        use LookupPurpose::{Pieces, Places, Read};
+        let pieces = |bytes| Pieces(ByteCount::new(bytes));
+        for (purpose, end, expected) in [
+            (Read, 110, 100),
+            (Places, 110, 0),
+            (pieces(30), 110, 30),
+            (pieces(30), 105, 25),
+            (pieces(0), 110, 1),
+            (pieces(500), 110, 100),
+        ] {
+            let lookup = Lookup {
+                bucket: BucketId::new(1),
+                key: "a".to_owned().try_into().unwrap(),
+                wanted: LookupRange::Range(ByteOffset::new(10), ByteCount::new(100)),
+                version: None,
+                fence: None,
+                with_fillers: false,
+                purpose,
+            };
+            assert_eq!(lookup.bytes_read(&(10..end)).get(), expected, "{purpose:?}");
+        }
+    }
 
     #[test]
     fn ranges_are_cut_to_the_object() {

@@ -61,7 +61,9 @@ pub use error::{ExceededQuota, MetadataError};
 pub use fence::BucketFence;
 pub use guards::ObjectGuards;
 pub use list::{ListEntry, ListObjects, ListPage};
-pub use lookup::{LocatedObject, Lookup, LookupRange, MAX_EXTENTS, MAX_LOOKUPS};
+pub use lookup::{
+    ExtentPlace, LocatedObject, Lookup, LookupPurpose, LookupRange, MAX_EXTENTS, MAX_LOOKUPS,
+};
 pub use marks::{ContentDigests, MarkMatch};
 pub use named_key::NamedKey;
 pub use object::{
@@ -447,7 +449,8 @@ service! {
         fn next_probe(gateway: NodeId, report: ProbeReport) -> Option<u64>;
         /// Reports what the gateway notices in its own work. To be repeated every few seconds. Servers of older builds do
         /// not know the call.
-        #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_id(gateway))]
+        #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
+               scope: own_id(gateway), own_clearance(report.near), then covered_advice)]
         fn note_gateway_vitals(gateway: NodeId, report: GatewayVitals) -> Advice;
         /// Switches a blob to the runs that the gateway has written for it. `RunOverlaps` if the call is repeated.
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine,

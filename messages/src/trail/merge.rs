@@ -157,10 +157,8 @@ fn merge(mut parts: Vec<AuditRow>) -> Option<AuditRow> {
         details.dedup();
         row.detail = details.join("; ");
     }
-    let ranges = parts.iter().filter_map(|it| it.first_byte.zip(it.bytes));
-    let ranges: Vec<(u64, u64)> = ranges.collect();
-    let reads = ranges.iter().filter(|(_, count)| *count > 0).count();
-    (row.first_byte, row.bytes) = union(ranges).unzip();
+    let reads = parts.iter().filter(|it| it.bytes > Some(0)).count();
+    join_ranges(&mut row, &parts);
     if reads > 0 {
         AuditRow::READ.clone_into(&mut row.access);
     }
@@ -186,6 +184,29 @@ fn weight(row: &AuditRow) -> [bool; 4] {
         row.result == AuditRow::DONE,
         row.result == AuditRow::NOT_KNOWN,
     ]
+}
+
+/// Nothing tells whether pieces overlap other reads, so they are added.
+fn join_ranges(row: &mut AuditRow, parts: &[AuditRow]) {
+    let (mut whole, mut pieces, mut end) = (Vec::new(), Vec::new(), 0);
+    for part in parts {
+        let Some((first, count)) = part.first_byte.zip(part.bytes) else {
+            continue;
+        };
+        let before = part.detail.strip_prefix(AuditRow::IN_PIECES);
+        let before = before.and_then(|it| it.parse().ok());
+        end = before.unwrap_or(first.saturating_add(count)).max(end);
+        match before {
+            Some(_) => pieces.push((first, count)),
+            None => whole.push((first, count)),
+        }
+    }
+    if !pieces.is_empty() {
+        row.detail = format!("{}{end}", AuditRow::IN_PIECES);
+    }
+    let joined = pieces.into_iter().chain(union(whole));
+    let joined = joined.reduce(|a, b| (a.0.min(b.0), a.1.saturating_add(b.1)));
+    (row.first_byte, row.bytes) = joined.unzip();
 }
 
 /// The first byte of some ranges, and how many different bytes they have.
@@ -238,6 +259,18 @@ mod tests {
             target.clone(),
         ];
         assert_eq!(merge_requests(parts), [lookup, target]);
+    }
+
+    /// Items with the same first byte and as many bytes may have read different ones.
+    #[test]
+    fn pieces_are_never_counted_short() {
+        let pieces = |range: &str, end: u64| AuditRow {
+            detail: format!("{}{end}", AuditRow::IN_PIECES),
+            ..row(&format!("1 lookups read a v {range} done"))
+        };
+        let whole = row("1 lookups read a v 2+5 done");
+        let parts = vec![pieces("0+10", 900), whole, pieces("0+10", 100)];
+        assert_eq!(merge_requests(parts), [pieces("0+25", 900)]);
     }
 
     /// A request has one row for each object, which says what became of it. Other requests keep theirs.

@@ -65,6 +65,8 @@ impl AuditRow {
     pub const READ: &str = "read";
     /// The access of a change.
     pub const CHANGE: &str = "change";
+    /// How the detail begins if the bytes of a read are not consecutive. The number of the byte behind the last follows.
+    pub const IN_PIECES: &str = "in pieces, before byte ";
 
     /// The names of its fields, in the order of a CSV file.
     pub const FIELDS: [&str; 19] = [

@@ -5,6 +5,7 @@ use messages::admin::ServerRole;
 use messages::calls::Leadership;
 use messages::checkup::*;
 use messages::jobs::{JobError, JobRecord, JobState, ServerJobs};
+use messages::near::{GatewayId, NearGateway};
 use messages::scrub::ScrubNews;
 use messages::shard_store::PutError;
 use messages::stopping::*;
@@ -45,6 +46,7 @@ pub(super) fn gateway_vitals() -> GatewayVitals {
             jobs: Vec::new(),
         },
         readable: vec![DISK],
+        near: None,
     }
 }
 
@@ -74,8 +76,15 @@ fn troubles_stay_the_same() {
         &Advice {
             step_aside: Some(trouble),
             silent_servers: vec![NODE],
+            near_gateways: Vec::new(),
         },
     );
+    let near = NearGateway {
+        id: GatewayId(0xab),
+        servers: vec![NODE],
+        clearance: Some(types::Label::default()),
+    };
+    golden("near-gateway", &near);
 }
 
 #[test]

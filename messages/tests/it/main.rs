@@ -259,6 +259,7 @@ fn requests_to_the_metadata_service() {
             version: None,
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         }),
     );
     golden(
@@ -338,6 +339,7 @@ fn answers_of_the_metadata_service() {
                 }),
                 extent(place),
             ],
+            places: Vec::new(),
             valid_for_ms: 0,
             lock: Default::default(),
         },

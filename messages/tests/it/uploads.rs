@@ -248,6 +248,7 @@ fn lookups_of_parts_and_versions() {
         version,
         fence: None,
         with_fillers: false,
+        purpose: Default::default(),
     };
     golden(
         "lookups-of-parts",
@@ -267,6 +268,7 @@ fn lookups_of_parts_and_versions() {
             parts: 0,
             tags: 0,
             extents: Vec::new(),
+            places: Vec::new(),
             valid_for_ms: 300_000,
             lock: Default::default(),
         }),
@@ -290,6 +292,7 @@ fn lookups_of_parts_and_versions() {
             parts: 2,
             tags: 1,
             extents: Vec::new(),
+            places: Vec::new(),
             valid_for_ms: 0,
             lock: Default::default(),
         },
@@ -306,6 +309,7 @@ fn lookups_of_parts_and_versions() {
             parts: 0,
             tags: 0,
             extents: Vec::new(),
+            places: Vec::new(),
             valid_for_ms: 300_000,
             lock: Default::default(),
         },

@@ -2,10 +2,12 @@
 
 use messages::account_calls::note_refused;
 use messages::calls::CallOrigins;
-use messages::metadata::{DatasetIdentity, MetadataError, ObjectVersion};
+use messages::metadata::{
+    DatasetIdentity, LookupPurpose, LookupRange, MetadataError, ObjectVersion,
+};
 use messages::origin::RequestOrigin;
 use messages::service::AuditRule;
-use messages::trail::{AuditKind, AuditRecord, RefusedRequest};
+use messages::trail::{AuditKind, AuditRecord, AuditRow, RefusedRequest};
 use messages::{enrolment_calls, find_call, metadata_calls, upkeep_calls};
 use serde::Deserialize;
 use types::attributes::MarkCheck;
@@ -80,6 +82,8 @@ struct Target {
     /// Where a copy comes from.
     source: Option<Box<Self>>,
     attributes: Option<NewAttributes>,
+    wanted: Option<LookupRange>,
+    purpose: LookupPurpose,
 }
 
 #[derive(Default, Deserialize)]
@@ -92,12 +96,18 @@ impl From<Target> for CallSubject {
     fn from(target: Target) -> Self {
         let prefix = target.prefix.filter(|_| target.key.is_empty());
         let check = target.attributes.and_then(|it| it.mark_check);
-        let text = match check.is_some_and(|it| it.brings_back) {
-            true => "asks to bring back an erased record",
-            false => "",
+        let text = match (target.purpose, target.wanted) {
+            (LookupPurpose::Pieces(_), Some(LookupRange::Range(first, length))) => {
+                let end = first.get().saturating_add(length.get());
+                format!("{}{end}", AuditRow::IN_PIECES)
+            }
+            _ if check.is_some_and(|it| it.brings_back) => {
+                "asks to bring back an erased record".to_owned()
+            }
+            _ => String::new(),
         };
         Self {
-            text: text.to_owned(),
+            text,
             bucket: target.bucket,
             bucket_name: target.name.unwrap_or_default(),
             object: prefix.unwrap_or(target.key),

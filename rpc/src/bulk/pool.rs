@@ -220,7 +220,7 @@ impl ConnectionPool {
     async fn connect(&self, segments: Segments) -> Result<Connection, String> {
         let connect = async {
             if let Some(name) = &self.local
-                && let Some(socket) = self.dialer.connect_locally(name).await?
+                && let Ok(socket) = self.dialer.connect_locally(name).await
             {
                 return Ok(Connection::local(socket, segments));
             }

@@ -81,21 +81,19 @@ impl Dialer {
         self.secure(&self.tls, socket).await
     }
 
-    /// The same by the server's local socket, which is returned without TLS. `None`: this process cannot reach it.
+    /// The same by the server's local socket, which is returned without TLS.
     pub(crate) async fn connect_locally(
         &self,
         name: &LocalName,
-    ) -> io::Result<Option<Box<dyn TransportStream>>> {
-        let Ok(socket) = name.connect().await else {
-            return Ok(None);
-        };
+    ) -> io::Result<Box<dyn TransportStream>> {
+        let socket = name.connect().await?;
         let tls = self.tls_offering(vec![name.protocol.clone()]);
         let mut stream = tls.connect(self.peer.server_name(), socket).await?;
         if stream.get_ref().1.alpn_protocol() != Some(&name.protocol) {
             return Err(io::Error::other("the local socket leads to another host"));
         }
         stream.read_u8().await?;
-        Ok(Some(stream.into_inner().0))
+        Ok(stream.into_inner().0)
     }
 
     /// As [`Self::connect`], through the server of another dialer.

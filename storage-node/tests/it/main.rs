@@ -10,6 +10,7 @@ mod full;
 mod heal;
 mod healing;
 mod kept_files;
+mod local_socket;
 mod many_callers;
 mod matrix;
 mod metered;

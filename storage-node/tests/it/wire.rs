@@ -64,7 +64,7 @@ pub(crate) async fn eventually(mut holds: impl FnMut() -> bool) {
 }
 
 /// Content of a fake disk. Every block is different.
-fn content(first: u32, blocks: u32) -> Bytes {
+pub(crate) fn content(first: u32, blocks: u32) -> Bytes {
     let of_block = |block: u32| vec![u8::try_from(block % 251).unwrap(); FRAMED_BLOCK_BYTES];
     let blocks: Vec<_> = (first..first + blocks).map(of_block).collect();
     blocks.concat().into()

@@ -107,6 +107,7 @@ impl Service {
             parts: 0,
             tags: 0,
             extents: vec![extent],
+            places: Vec::new(),
             valid_for_ms: 0,
             lock: Default::default(),
         })

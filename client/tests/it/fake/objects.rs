@@ -228,6 +228,7 @@ impl State {
             parts: 0,
             tags: 0,
             extents: self.extents(version, range),
+            places: Vec::new(),
             valid_for_ms: self.valid_for_ms,
             lock: Default::default(),
         };

@@ -13,8 +13,8 @@
 //! - While memory is short, a slow client keeps none from others. What it does not take in time is dropped, and is read
 //!   again when the client continues.
 
-use super::lines::{Item, Lines};
-use super::plan::{Content, Entry, Planner};
+use super::lines::Lines;
+use super::plan::{Content, Entry, FileHead, Planner};
 use super::tar_writer::{END, TarWriter};
 use crate::s3::gate::RangeReader;
 use crate::s3::protocol::error::ToS3;
@@ -87,9 +87,8 @@ struct ReadGroup {
 
 /// An entry that is streamed.
 struct LargeEntry {
-    stamp: Option<String>,
-    name: String,
-    length: u64,
+    begins: Option<FileHead>,
+    ends: Option<u64>,
     source: LargeSource,
 }
 
@@ -170,7 +169,13 @@ impl EntryReader {
     /// Adds the next entries whose lookup has ended. Waits for them if `wait`. Returns whether there were any.
     async fn next_entries(&mut self, wait: bool) -> S3Result<bool> {
         while self.lookups.len() < LOOKUPS_AHEAD {
-            let items: Vec<Item> = self.lines.by_ref().take(LOOKED_UP_TOGETHER).collect();
+            let (mut items, mut weight) = (Vec::new(), 0);
+            while weight < LOOKED_UP_TOGETHER
+                && let Some(item) = self.lines.next()
+            {
+                weight += item.weight();
+                items.push(item);
+            }
             if items.is_empty() {
                 break;
             }
@@ -278,9 +283,8 @@ fn next_group(entries: &mut VecDeque<Entry>) -> Option<Group> {
         return None;
     };
     Some(Group::Large(LargeEntry {
-        stamp: entry.stamp,
-        name: entry.name,
-        length: located.length(),
+        begins: entry.begins,
+        ends: entry.ends,
         source: LargeSource::Located(Box::new(located)),
     }))
 }
@@ -336,7 +340,9 @@ async fn read_entries(
                     ("STRONGROOM.status", status.as_str()),
                     ("STRONGROOM.error", code),
                 ];
-                tar.begin(&entry.name, 0, &records);
+                if let Some(head) = &entry.begins {
+                    tar.begin(&head.name, 0, &records);
+                }
             }
             Content::Data(_) => {
                 let (located, pieces) = data.next().expect("each range was read");
@@ -345,62 +351,59 @@ async fn read_entries(
                     tracing::error!("an object's bytes are fewer or more than its length");
                     return Err(S3ErrorCode::InternalError.into());
                 }
-                tar.begin(
-                    &entry.name,
-                    length,
-                    stamp_record(entry.stamp.as_deref()).as_slice(),
-                );
+                if let Some(head) = &entry.begins {
+                    begin_file(&mut tar, head);
+                }
                 for piece in pieces {
                     tar.write(piece);
                 }
-                tar.pad(length);
+                tar.pad(entry.ends.unwrap_or(0));
             }
         }
     }
     Ok(tar.finish())
 }
 
-fn stamp_record(stamp: Option<&str>) -> Option<(&str, &str)> {
-    Some(("STRONGROOM.stamp", stamp?))
+fn begin_file(tar: &mut TarWriter, head: &FileHead) {
+    let stamp = head.stamp.as_deref().map(|it| ("STRONGROOM.stamp", it));
+    tar.begin(&head.name, head.size, stamp.as_slice());
 }
 
 impl LargeEntry {
     async fn next_piece(&mut self, ranges: &RangeReader) -> S3Result<Option<Bytes>> {
         let mut tar = TarWriter::for_entries([0]);
-        match std::mem::replace(&mut self.source, LargeSource::Ended) {
-            LargeSource::Located(located) => {
-                tar.begin(
-                    &self.name,
-                    self.length,
-                    stamp_record(self.stamp.as_deref()).as_slice(),
-                );
-                let body = ranges.stream(*located);
-                self.source = LargeSource::Open(body, self.length);
-            }
-            LargeSource::Open(mut body, 0) => {
-                if body.next().await.is_some() {
-                    return Err(S3ErrorCode::InternalError.into());
-                }
-                tar.pad(self.length);
-            }
-            LargeSource::Open(mut body, missing) => {
-                let piece = body.next().await.transpose().map_err(ToS3::to_s3)?;
-                let rest = piece
-                    .as_ref()
-                    .map(|piece| missing.checked_sub(piece.len() as u64));
-                let (Some(piece), Some(Some(rest))) = (piece, rest) else {
-                    tracing::error!(
-                        missing,
-                        "an object's bytes ended early or ran past their length"
-                    );
-                    return Err(S3ErrorCode::InternalError.into());
-                };
-                self.source = LargeSource::Open(body, rest);
-                return Ok(Some(piece));
-            }
-            LargeSource::Ended => {}
+        if let Some(head) = self.begins.take() {
+            begin_file(&mut tar, &head);
+            return Ok(tar.finish().pop());
         }
-        Ok(tar.finish().pop())
+        let (mut body, missing) = match std::mem::replace(&mut self.source, LargeSource::Ended) {
+            LargeSource::Located(located) => {
+                let length = located.length();
+                (ranges.stream(*located), length)
+            }
+            LargeSource::Open(body, missing) => (body, missing),
+            LargeSource::Ended => return Ok(None),
+        };
+        if missing == 0 {
+            if body.next().await.is_some() {
+                return Err(S3ErrorCode::InternalError.into());
+            }
+            tar.pad(self.ends.unwrap_or(0));
+            return Ok(tar.finish().pop());
+        }
+        let piece = body.next().await.transpose().map_err(ToS3::to_s3)?;
+        let rest = piece
+            .as_ref()
+            .map(|piece| missing.checked_sub(piece.len() as u64));
+        let (Some(piece), Some(Some(rest))) = (piece, rest) else {
+            tracing::error!(
+                missing,
+                "an object's bytes ended early or ran past their length"
+            );
+            return Err(S3ErrorCode::InternalError.into());
+        };
+        self.source = LargeSource::Open(body, rest);
+        Ok(Some(piece))
     }
 }
 

@@ -3,15 +3,17 @@
 //! All lines are checked before anything is looked up, so that a mistake in the last one is reported at once. They are
 //! kept as they were sent, and parsed again when it is their turn: parsed, they would take several times the memory.
 
-use super::MAX_LINES;
 use crate::s3::protocol::version::parse_version;
 use crate::xml;
+use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
-use messages::metadata::{DatasetIdentity, LookupRange, ObjectVersion};
+use messages::metadata::{DatasetIdentity, LookupPurpose, LookupRange, ObjectVersion};
+use messages::near::MAX_RANGES;
 use s3s::{S3Error, S3ErrorCode};
 use serde::Deserialize;
+use std::ops::Range;
 use types::size::{ByteCount, ByteOffset};
-use types::{BucketName, ObjectKey};
+use types::{BucketName, ObjectKey, VersionId};
 
 /// What precedes the first line if an editor has saved the list.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -26,10 +28,14 @@ pub(super) struct Item {
     pub(super) key: ObjectKey,
     pub(super) version: Option<ObjectVersion>,
     pub(super) wanted: Wanted,
+    /// If it names several ranges: they ascend, and `wanted` reaches from the first to the last.
+    pub(super) pieces: Vec<Range<u64>>,
     /// The ETag that the object must have, or have had before members were erased from it.
     etag: Option<String>,
     /// The ETag that the object must have now.
     current_etag: Option<String>,
+    /// The [`pin`] that the object must have.
+    pin: Option<String>,
     /// The data set version that the bucket must be.
     identity: Option<DatasetIdentity>,
     name: Option<String>,
@@ -59,7 +65,9 @@ struct Line {
     key: String,
     version: Option<String>,
     range: Option<[u64; 2]>,
+    ranges: Option<Vec<[u64; 2]>>,
     member: Option<String>,
+    pin: Option<String>,
     etag: Option<String>,
     current_etag: Option<String>,
     identity: Option<String>,
@@ -67,11 +75,11 @@ struct Line {
 }
 
 impl Lines {
-    /// Checks all lines of a request.
+    /// Checks all lines of a request, which may have `most`.
     ///
     /// # Errors
     /// `InvalidRequest`. The message names the line and what is wrong with it, or the limit that is exceeded.
-    pub(super) fn check(bytes: Bytes) -> Result<Self, S3Error> {
+    pub(super) fn check(bytes: Bytes, most: usize) -> Result<Self, S3Error> {
         let start = match bytes.starts_with(BYTE_ORDER_MARK) {
             true => BYTE_ORDER_MARK.len(),
             false => 0,
@@ -83,10 +91,10 @@ impl Lines {
         };
         let mut count = 0;
         while let Some(item) = lines.parse_next() {
-            item?;
-            count += 1;
-            if count > MAX_LINES {
-                let text = format!("A batch has at most {MAX_LINES} lines.");
+            count += item?.weight();
+            if count > most {
+                let text =
+                    format!("A batch has at most {most} lines. Each of `ranges` counts as one.");
                 return Err(invalid(text));
             }
         }
@@ -133,7 +141,13 @@ impl Item {
             error.to_string().replace(" at line 1 column", " at column")
         })?;
         let version = parse_version(line.version.as_deref());
-        let wanted = match (line.range, line.member) {
+        let pieces = line.ranges.map_or(Ok(Vec::new()), pieces)?;
+        let around = pieces.first().zip(pieces.last());
+        let around = around.map(|(first, last)| [first.start, last.end - first.start]);
+        if around.is_some() && line.range.is_some() {
+            return Err("name a range or ranges, not both".to_owned());
+        }
+        let wanted = match (line.range.or(around), line.member) {
             (Some(_), Some(_)) => return Err("name a range or a member, not both".to_owned()),
             (None, Some(member)) if member.is_empty() => {
                 return Err("the name of the member is empty".to_owned());
@@ -158,6 +172,8 @@ impl Item {
             key: ObjectKey::try_from(line.key).map_err(|error| error.to_string())?,
             version: version.map_err(|_| "no version has this id".to_owned())?,
             wanted,
+            pieces,
+            pin: line.pin,
             etag: line.etag,
             current_etag: line.current_etag,
             identity: line.identity.as_deref().map(identity).transpose()?,
@@ -165,14 +181,24 @@ impl Item {
         })
     }
 
-    /// Whether an object that has or had this ETag is the one that is meant.
-    pub(super) fn accepts(&self, etag: &str) -> bool {
-        fits(self.etag.as_deref(), etag)
+    /// How many lines it counts as.
+    pub(super) fn weight(&self) -> usize {
+        self.pieces.len().max(1)
     }
 
-    /// The same for the ETag that the object has now.
-    pub(super) fn accepts_current(&self, etag: &str) -> bool {
-        fits(self.current_etag.as_deref(), etag)
+    pub(super) fn purpose(&self) -> LookupPurpose {
+        match self.pieces.iter().map(|it| it.end - it.start).sum::<u64>() {
+            bytes if self.pieces.len() > 1 => LookupPurpose::Pieces(ByteCount::new(bytes)),
+            _ => LookupPurpose::Read,
+        }
+    }
+
+    /// Whether this is the object that is meant. It had `former_etags` before members were erased from it.
+    pub(super) fn accepts(&self, version: VersionId, etag: &str, former_etags: &[String]) -> bool {
+        let was_meant = |etag: &str| fits(self.etag.as_deref(), etag);
+        (was_meant(etag) || former_etags.iter().any(|it| was_meant(it)))
+            && fits(self.current_etag.as_deref(), etag)
+            && self.pin.as_ref().is_none_or(|it| *it == pin(version, etag))
     }
 
     /// Whether a bucket with this identity is the one that is meant.
@@ -195,6 +221,28 @@ impl Item {
         let name = self.name.as_deref().or(member);
         name.unwrap_or_else(|| self.key.as_str())
     }
+}
+
+/// Names one content of an object. An ETag alone may be given to other bytes, and a version keeps its id when a member is
+/// erased from it.
+pub(super) fn pin(version: VersionId, etag: &str) -> String {
+    let both = [&version.as_bytes()[..], etag.as_bytes()].concat();
+    hex::encode(&digest(&SHA256, &both).as_ref()[..16])
+}
+
+fn pieces(ranges: Vec<[u64; 2]>) -> Result<Vec<Range<u64>>, String> {
+    if !(1..=MAX_RANGES).contains(&ranges.len()) {
+        return Err(format!("an item has 1 to {MAX_RANGES} ranges"));
+    }
+    let mut pieces: Vec<Range<u64>> = Vec::with_capacity(ranges.len());
+    for [first, length] in ranges {
+        range(first, length)?;
+        if length == 0 || pieces.last().is_some_and(|earlier| first < earlier.end) {
+            return Err("the ranges must ascend, and may neither overlap nor be empty".to_owned());
+        }
+        pieces.push(first..first + length);
+    }
+    Ok(pieces)
 }
 
 /// Quotes do not count.
@@ -227,10 +275,11 @@ fn invalid(text: impl Into<String>) -> S3Error {
 
 #[cfg(test)]
 mod tests {
+    use super::super::MAX_LINES;
     use super::*;
 
     fn items(text: &str) -> Result<Vec<Item>, String> {
-        let lines = Lines::check(Bytes::copy_from_slice(text.as_bytes()));
+        let lines = Lines::check(Bytes::copy_from_slice(text.as_bytes()), MAX_LINES);
         let message = |error: S3Error| error.message().unwrap_or_default().to_owned();
         lines.map(Iterator::collect).map_err(message)
     }
@@ -301,6 +350,16 @@ mod tests {
             (r#"{"key":"a","range":[-1,5]}"#, "-1"),
             (r#"{"key":"a","range":[18446744073709551615,1]}"#, "longest"),
             (r#"{"key":"a","range":[0,1],"member":"b"}"#, "not both"),
+            (r#"{"key":"a","ranges":[]}"#, "1 to 256"),
+            (r#"{"key":"a","ranges":[[0,0]]}"#, "empty"),
+            (r#"{"key":"a","ranges":[[0,5],[4,1]]}"#, "overlap"),
+            (r#"{"key":"a","ranges":[[9,1],[4,1]]}"#, "ascend"),
+            (
+                r#"{"key":"a","ranges":[[18446744073709551615,1]]}"#,
+                "longest",
+            ),
+            (r#"{"key":"a","ranges":[[0,1]],"range":[0,1]}"#, "not both"),
+            (r#"{"key":"a","ranges":[[0,1]],"member":"b"}"#, "not both"),
             (r#"{"key":"a","member":""}"#, "member"),
             (r#"{"key":"a","name":""}"#, "name"),
             (r#"{"key":"a","identity":"0f"}"#, "32 hexadecimal"),

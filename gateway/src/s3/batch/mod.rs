@@ -1,4 +1,5 @@
 //! Many objects, ranges and members of tar shards in one request, and one tar as the answer. `put` is the other way.
+//! `hints` takes the same lines, and tells which gateways are near their bytes.
 //!
 //! ```text
 //! lines          JSON lines -> items
@@ -14,12 +15,14 @@
 //! that ends early looks complete to some readers.
 
 mod entry_stream;
+mod hints;
 mod lines;
 mod plan;
 mod put;
 mod tar_reader;
 mod tar_writer;
 
+pub(crate) use hints::hints;
 pub(crate) use put::put;
 
 use crate::auth::action::GET_OBJECT;
@@ -30,6 +33,7 @@ use crate::s3::call::{Call, Payload};
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::{Response, typed};
 use bytes::Bytes;
+use client::Turn;
 use entry_stream::EntryReader;
 use futures::{StreamExt, stream};
 use http_body::Frame;
@@ -57,17 +61,7 @@ const MISSING_PARAMETER: &str = "missing";
 
 pub(crate) async fn get(call: &Call, payload: Payload) -> S3Result<Response> {
     let missing = missing_items(&call.request)?;
-    if let Requester::Anonymous = call.gate.requester() {
-        // Who has no key may send lines only if the bucket could answer them.
-        call.gate
-            .check_possible(&*call.bucket().await?, GET_OBJECT, None)
-            .await?;
-    }
-    let (body, memory) =
-        read_body(call, payload, MAX_LINES_BYTES, "The lines of a batch have").await?;
-    let lines = Lines::check(body)?;
-    let turn = tokio::time::timeout(TURN_TIMEOUT, call.resources.batches.take()).await;
-    let turn = turn.map_err(|_| S3ErrorCode::SlowDown)?;
+    let (lines, admission) = admit(call, payload, MAX_LINES).await?;
     let mut reader = EntryReader::new(Planner::new(call, missing)?, lines);
     if missing == MissingItems::Fail {
         reader.find_first(FOUND_FIRST).await?;
@@ -78,14 +72,33 @@ pub(crate) async fn get(call: &Call, payload: Payload) -> S3Result<Response> {
     let pieces = stream::iter(first)
         .chain(reader.stream())
         .map(move |piece| {
-            // Both are held as long as the answer lasts.
-            let _ = (&memory, &turn);
+            // It is held as long as the answer lasts.
+            let _ = &admission;
             span.in_scope(|| frame(piece))
         });
     Ok(typed(
         "application/x-tar",
         Body::http_body_unsync(StreamBody::new(pieces)),
     ))
+}
+
+/// Reads up to `most` lines, and waits for a turn. Also returns that turn, and the memory of the lines.
+async fn admit(
+    call: &Call,
+    payload: Payload,
+    most: usize,
+) -> S3Result<(Lines, (Turn, OwnedSemaphorePermit))> {
+    if let Requester::Anonymous = call.gate.requester() {
+        // Who has no key may send lines only if the bucket could answer them.
+        call.gate
+            .check_possible(&*call.bucket().await?, GET_OBJECT, None)
+            .await?;
+    }
+    let (body, memory) =
+        read_body(call, payload, MAX_LINES_BYTES, "The lines of a batch have").await?;
+    let lines = Lines::check(body, most)?;
+    let turn = tokio::time::timeout(TURN_TIMEOUT, call.resources.batches.take()).await;
+    Ok((lines, (turn.map_err(|_| S3ErrorCode::SlowDown)?, memory)))
 }
 
 /// Reads the body of a batch, and reserves its memory. `subject` begins the message about a long one.

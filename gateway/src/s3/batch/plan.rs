@@ -12,10 +12,10 @@ use crate::s3::gate::{
 use crate::s3::members::{MemberError, MemberPlace, table_key, unless_refused};
 use crate::s3::protocol::error::{ToS3, custom_error, is_bucket_changed, range_not_satisfiable};
 use crate::s3::protocol::error_message::message;
-use client::{GetError, LocatedRange};
+use client::{GetError, LocatedRange, PlacedRange};
 use futures::future::join_all;
 use http::StatusCode;
-use messages::metadata::LookupRange;
+use messages::metadata::{LookupPurpose, LookupRange};
 use s3s::{S3Error, S3ErrorCode, S3Result};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,14 +35,24 @@ pub(super) enum MissingItems {
     Mark,
 }
 
-/// An entry of the answer that was not read yet.
+/// An entry of the answer that was not read yet. An item with several ranges has one for each, and they share a file of
+/// the tar.
 pub(super) struct Entry {
-    pub(super) name: String,
+    /// `None`: it continues the file of the entry before it.
+    pub(super) begins: Option<FileHead>,
     pub(super) content: Content,
+    /// The size of the file, if it ends here.
+    pub(super) ends: Option<u64>,
+}
+
+pub(super) struct FileHead {
+    pub(super) name: String,
+    pub(super) size: u64,
     pub(super) stamp: Option<String>,
 }
 
-type Found = S3Result<(LocatedRange, Option<Stamp>)>;
+/// At least one range.
+type Found = S3Result<(Vec<LocatedRange>, Option<Stamp>)>;
 
 /// What an entry holds.
 pub(super) enum Content {
@@ -113,11 +123,58 @@ impl Planner {
                 *found = again;
             }
         }
-        items
+        let mut entries = Vec::with_capacity(items.len());
+        for (item, found) in items.iter().zip(found) {
+            self.add_entries(item, found, &mut entries)?;
+        }
+        Ok(entries)
+    }
+
+    /// Finds where a range of each item's object is. `None`: the item is missing.
+    ///
+    /// # Errors
+    /// As for [`Self::plan`].
+    pub(super) async fn place(
+        &self,
+        items: &[(Item, LookupRange)],
+    ) -> S3Result<Vec<Option<PlacedRange>>> {
+        let targets = items
             .iter()
-            .zip(found)
-            .map(|(item, found)| self.entry(item, found))
-            .collect()
+            .map(|(it, _)| self.target(it, BucketSource::Call));
+        let targets = join_all(targets.collect::<Vec<_>>()).await;
+        let ranges = targets
+            .iter()
+            .zip(items)
+            .filter_map(|(target, (_, range))| {
+                Some(PermittedRange {
+                    permit: &target.as_ref().ok()?.permit,
+                    range: *range,
+                    with_fillers: true,
+                    purpose: LookupPurpose::Places,
+                })
+            });
+        let ranges: Vec<_> = ranges.collect();
+        let mut placed = self.ranges.place(&ranges).await.into_iter();
+        let mut answers = Vec::with_capacity(items.len());
+        for (target, (item, _)) in targets.into_iter().zip(items) {
+            let error = match target {
+                Ok(target) => match placed.next().expect("there is an answer to each lookup") {
+                    Ok(it) if item.accepts(it.version, &it.etag, &it.former_etags) => {
+                        answers.push(Some(it));
+                        continue;
+                    }
+                    Ok(_) => {
+                        let error = S3ErrorCode::PreconditionFailed.into();
+                        target.permit.record_failure(error).await
+                    }
+                    Err(error) => refusal(item, error),
+                },
+                Err(error) => error,
+            };
+            self.mark(item, error)?;
+            answers.push(None);
+        }
+        Ok(answers)
     }
 
     /// Decides items and looks them up. The answers are in the same order.
@@ -129,6 +186,7 @@ impl Planner {
                 permit: &target.permit,
                 range: target.range()?,
                 with_fillers: target.item.wants_fillers(),
+                purpose: target.item.purpose(),
             })
         });
         let ranges: Vec<_> = ranges.collect();
@@ -144,7 +202,7 @@ impl Planner {
                 match self
                     .check(&target, answer)
                     .await
-                    .and_then(|it| check_etag(target.item, it))
+                    .and_then(|it| pieces(target.item, it))
                 {
                     Err(error) => {
                         let error = target.permit.confirmed_error(error).await;
@@ -283,6 +341,7 @@ impl Planner {
                 permit: &target.permit,
                 range: found.map_or(LookupRange::Nothing, lookup_range),
                 with_fillers: false,
+                purpose: LookupPurpose::Read,
             };
             let located = self.ranges.locate(&[wanted]).await.pop();
             match located.expect("there is an answer to each lookup") {
@@ -298,33 +357,48 @@ impl Planner {
         Err(S3ErrorCode::SlowDown.into())
     }
 
-    fn entry(&self, item: &Item, found: Found) -> S3Result<Entry> {
-        let stamp = found
-            .as_ref()
-            .ok()
-            .and_then(|(it, stamp)| stamp.map(|stamp| stamp.with_key(it.named_key.as_deref())));
+    fn add_entries(&self, item: &Item, found: Found, entries: &mut Vec<Entry>) -> S3Result<()> {
         let result = if found.is_ok() { "found" } else { "missing" };
         metrics::counter!("strongroom_gateway_batch_items_total", "result" => result).increment(1);
-        let content = match found {
-            Ok((located, _)) => Content::Data(located),
-            Err(error) => {
-                let status = error
-                    .status_code()
-                    .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-                if !status.is_client_error() {
-                    return Err(error);
-                }
-                if self.missing == MissingItems::Fail {
-                    return Err(failure(item, &error, status));
-                }
-                Content::Missing(status, error.code().as_str().to_owned())
-            }
+        let head = |size, stamp| {
+            let name = item.name().to_owned();
+            Some(FileHead { name, size, stamp })
         };
-        Ok(Entry {
-            name: item.name().to_owned(),
-            content,
-            stamp,
-        })
+        match found {
+            Ok((pieces, stamp)) => {
+                let (size, last) = (
+                    pieces.iter().map(LocatedRange::length).sum(),
+                    pieces.len() - 1,
+                );
+                let stamp = stamp.map(|it| it.with_key(pieces[0].named_key.as_deref()));
+                let mut head = head(size, stamp);
+                entries.extend(pieces.into_iter().enumerate().map(|(at, piece)| Entry {
+                    begins: head.take(),
+                    content: Content::Data(piece),
+                    ends: (at == last).then_some(size),
+                }));
+            }
+            Err(error) => entries.push(Entry {
+                content: self.mark(item, error)?,
+                begins: head(0, None),
+                ends: Some(0),
+            }),
+        }
+        Ok(())
+    }
+
+    /// What stands for a missing item, unless its error fails the request.
+    fn mark(&self, item: &Item, error: S3Error) -> S3Result<Content> {
+        let status = error
+            .status_code()
+            .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        if !status.is_client_error() {
+            return Err(error);
+        }
+        if self.missing == MissingItems::Fail {
+            return Err(failure(item, &error, status));
+        }
+        Ok(Content::Missing(status, error.code().as_str().to_owned()))
     }
 }
 
@@ -348,12 +422,17 @@ fn lookup_range((first, length): (u64, u64)) -> LookupRange {
     }
 }
 
-fn check_etag(item: &Item, located: LocatedRange) -> Result<LocatedRange, S3Error> {
-    let is_former = located.former_etags.iter().any(|etag| item.accepts(etag));
-    match (is_former || item.accepts(&located.etag)) && item.accepts_current(&located.etag) {
-        true => Ok(located),
-        false => Err(S3ErrorCode::PreconditionFailed.into()),
+/// The ranges of an item, if its object is the one that is meant.
+fn pieces(item: &Item, located: LocatedRange) -> S3Result<Vec<LocatedRange>> {
+    if !item.accepts(located.version, &located.etag, &located.former_etags) {
+        return Err(S3ErrorCode::PreconditionFailed.into());
     }
+    if item.pieces.is_empty() {
+        return Ok(vec![located]);
+    }
+    let piece = |range| located.piece(range, item.wants_fillers());
+    let pieces: Result<_, _> = item.pieces.iter().map(piece).collect();
+    pieces.map_err(|error| refusal(item, error))
 }
 
 /// An empty range must begin in the object or at its end.

@@ -1,5 +1,6 @@
 //! What an operation gets: its request, the body of that, its gate, and the resources of the gateway.
 
+mod crowds;
 mod document_reader;
 mod payload;
 
@@ -18,6 +19,7 @@ use crate::s3::protocol::request::Request;
 use crate::s3::protocol::response::HOST_ID;
 use crate::s3::protocol::version::requested_version;
 use client::{FairTurns, Turn};
+use crowds::Crowds;
 use document_reader::DocumentReader;
 use http::HeaderMap;
 use messages::metadata::BucketSetting;
@@ -67,6 +69,8 @@ pub(crate) struct Resources {
     pub(crate) batches: FairTurns,
     pub(crate) batch_reads: FairTurns,
     pub(crate) batch_memory: Arc<Semaphore>,
+    /// Of readers who ask for hints.
+    pub(crate) crowds: Crowds,
     pub(crate) notifications: Arc<Notifications>,
     notification_rules: SettingCache<NotificationRules>,
     pub(crate) shards: ShardIndexes,
@@ -86,6 +90,7 @@ impl Resources {
             batches: turns(MAX_BATCHES),
             batch_reads: turns(MAX_BATCH_READS),
             batch_memory: Arc::new(Semaphore::new(limits.machine.scaled(BATCH_MEMORY))),
+            crowds: Crowds::new(),
             notifications: Arc::new(notifications),
             notification_rules: SettingCache::new(BucketSetting::Notification, |text, _| {
                 NotificationRules::parse(text)

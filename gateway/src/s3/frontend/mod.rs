@@ -39,6 +39,7 @@ use error_document::error_response;
 use form::FormAnswer;
 use http::{HeaderValue, Method, StatusCode, header};
 use label_header::{KEY_LABEL, LABEL, LabelHeader};
+use messages::near::GATEWAY_HEADER;
 use messages::origin::{Origins, RequestOrigin};
 use messages::trail::RefusedRequest;
 use s3s::{Body, S3Error, S3Result, s3_error};
@@ -383,6 +384,10 @@ impl S3Frontend {
             HeaderValue::try_from(id).expect("hex is a header value"),
         );
         headers.insert("x-amz-id-2", HOST_ID_HEADER.clone());
+        if let Some(id) = self.gatehouse.near_id() {
+            let id = HeaderValue::try_from(id.to_string()).expect("hex is a header value");
+            headers.insert(GATEWAY_HEADER, id);
+        }
         let is_xml = headers
             .get(header::CONTENT_TYPE)
             .is_some_and(|kind| kind == XML);

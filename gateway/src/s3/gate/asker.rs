@@ -18,6 +18,7 @@ use crate::s3::protocol::request::Request;
 use client::Client;
 use http::{HeaderMap, HeaderName};
 use messages::metadata::{Bucket, ObjectVersion};
+use messages::near::GatewayId;
 use messages::origin::{Origins, RequestOrigin};
 use messages::trail::RefusedRequest;
 use parking_lot::Mutex;
@@ -79,6 +80,11 @@ impl Gatehouse {
             sharing,
             region,
         }
+    }
+
+    /// What readers call this gateway, if it is near any disk.
+    pub(crate) fn near_id(&self) -> Option<GatewayId> {
+        self.client.nearness().id()
     }
 }
 

@@ -5,9 +5,10 @@ use super::access::Object;
 use super::asker::Asker;
 use super::permit::Permit;
 use bytes::Bytes;
-use client::{GetError, LocatedRange, ObjectBody, ReadMemory, WantedRange};
+use client::{GetError, LocatedRange, ObjectBody, PlacedRange, ReadMemory, WantedRange};
 use futures::{StreamExt, stream};
-use messages::metadata::LookupRange;
+use messages::metadata::{LookupPurpose, LookupRange};
+use messages::near::{NEAR_LEVEL, NearGateway};
 use std::sync::Arc;
 
 /// Locates and reads ranges for one request.
@@ -19,6 +20,7 @@ pub(crate) struct PermittedRange<'p> {
     pub(crate) range: LookupRange,
     /// As in [`WantedRange`].
     pub(crate) with_fillers: bool,
+    pub(crate) purpose: LookupPurpose,
 }
 
 impl RangeReader {
@@ -31,33 +33,32 @@ impl RangeReader {
         &self,
         wanted: &[PermittedRange<'_>],
     ) -> Vec<Result<LocatedRange, GetError>> {
-        let possible = wanted.iter().filter_map(
-            |PermittedRange {
-                 permit,
-                 range,
-                 with_fillers,
-             }| {
-                let version = permit.stored_version(()).ok()?;
-                Some(WantedRange {
-                    bucket: permit.seen.known(),
-                    key: permit.key().clone(),
-                    version,
-                    range: *range,
-                    with_fillers: *with_fillers,
-                })
-            },
-        );
-        let possible: Vec<_> = possible.collect();
-        let mut located = self
-            .0
-            .scope(self.0.client().locate(&possible))
-            .await
-            .into_iter();
-        let answers = wanted.iter().map(|PermittedRange { permit, .. }| {
-            permit.stored_version(GetError::NoSuchVersion)?;
-            located.next().expect("there is an answer to each lookup")
-        });
-        answers.collect()
+        let possible = possible(wanted);
+        let located = self.0.scope(self.0.client().locate(&possible)).await;
+        in_order_of(wanted, located)
+    }
+
+    /// The same for ranges whose purpose is to learn where they are.
+    pub(crate) async fn place(
+        &self,
+        wanted: &[PermittedRange<'_>],
+    ) -> Vec<Result<PlacedRange, GetError>> {
+        let possible = possible(wanted);
+        let placed = self.0.scope(self.0.client().place(&possible)).await;
+        in_order_of(wanted, placed)
+    }
+
+    /// Those that serve the caller's label. None while a metadata server might answer [`Self::place`] with keys.
+    pub(crate) async fn near_gateways(&self) -> Vec<NearGateway> {
+        let (client, label) = (self.0.client(), self.0.requester().origin().label);
+        let all = client.nearness().gateways();
+        let cleared = all
+            .iter()
+            .filter(|it| label.as_ref().is_some_and(|own| it.serves(own)));
+        match !all.is_empty() && client.has_feature_level(NEAR_LEVEL).await.unwrap_or(false) {
+            true => cleared.cloned().collect(),
+            false => Vec::new(),
+        }
     }
 
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<ReadMemory, GetError> {
@@ -91,4 +92,32 @@ impl RangeReader {
         };
         stream::unfold(body, next).boxed()
     }
+}
+
+/// Those whose version can exist.
+fn possible<'p>(wanted: &[PermittedRange<'p>]) -> Vec<WantedRange<'p>> {
+    let possible = wanted.iter().filter_map(|one| {
+        Some(WantedRange {
+            bucket: one.permit.seen.known(),
+            key: one.permit.key().clone(),
+            version: one.permit.stored_version(()).ok()?,
+            range: one.range,
+            with_fillers: one.with_fillers,
+            purpose: one.purpose,
+        })
+    });
+    possible.collect()
+}
+
+/// An answer for each of `wanted`, from those for the [`possible`] ones.
+fn in_order_of<T>(
+    wanted: &[PermittedRange<'_>],
+    found: Vec<Result<T, GetError>>,
+) -> Vec<Result<T, GetError>> {
+    let mut found = found.into_iter();
+    let answers = wanted.iter().map(|one| {
+        one.permit.stored_version(GetError::NoSuchVersion)?;
+        found.next().expect("there is an answer to each lookup")
+    });
+    answers.collect()
 }

@@ -54,6 +54,7 @@ pub(super) async fn read_together(
                 permit,
                 range: LookupRange::All,
                 with_fillers: false,
+                purpose: Default::default(),
             });
             versions.push(*version);
         }

@@ -15,10 +15,12 @@ use crate::server::MetadataServer;
 use messages::accounts::{AccessKeyInfo, Credential, NewAccessKey};
 use messages::metadata::{Bucket, BucketFence, CallRepetition, Lookup, MetadataError};
 use messages::named_keys::NamedKeyInfo;
+use messages::near::NearGateway;
 use messages::policies::PolicyHolder;
 use messages::recoding::{RecodeOrders, RecodeRequest, RecodedBlob};
 use messages::roles::{FoundSession, IssuedSession, SessionCredential};
 use messages::sign_in::{SignIn, SignedIn};
+use messages::trouble::Advice;
 use messages::usage::{BucketUsage, QuotaHolder};
 use std::sync::Arc;
 use types::label_catalogue::LabelEntry;
@@ -112,6 +114,13 @@ impl LabelScoped {
         Ok(())
     }
 
+    async fn own_clearance(&self, near: &mut Option<NearGateway>) -> Result<(), MetadataError> {
+        if let Some(near) = near {
+            near.clearance = self.label.as_deref().cloned();
+        }
+        Ok(())
+    }
+
     /// A session that does not exist is refused by the call itself.
     async fn own_session(&self, session: &SessionId) -> Result<(), MetadataError> {
         let Some(gateway) = self.gateway else {
@@ -199,6 +208,14 @@ impl LabelScoped {
             entries.retain(|entry| entry.is_covered_by(label));
         }
         Ok(entries)
+    }
+
+    async fn covered_advice(&self, mut advice: Advice) -> Result<Advice, MetadataError> {
+        if let Some(label) = &self.label {
+            let all = advice.near_gateways.into_iter();
+            advice.near_gateways = all.filter_map(|it| it.as_seen_by(label)).collect();
+        }
+        Ok(advice)
     }
 
     async fn first_covered_bucket(&self, name: BucketName) -> Result<Bucket, MetadataError> {

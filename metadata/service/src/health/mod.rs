@@ -11,6 +11,7 @@ use crate::transfers::Transfers;
 use checkup::disk_times::DiskTimes;
 use checkup::gateways::GatewayRoll;
 use checkup::job_reports::JobReports;
+use checkup::near_gateways::NearGateways;
 use checkup::troubles::ComplaintBoard;
 use messages::healing::HealingStatus;
 use messages::metadata::MetadataError;
@@ -48,6 +49,7 @@ struct Heard {
     complaints: ComplaintBoard,
     disk_times: DiskTimes,
     jobs: JobReports,
+    near_gateways: NearGateways,
 }
 
 impl Health {

@@ -3,8 +3,8 @@
 use super::Objects;
 use super::fence::FenceCheck;
 use messages::metadata::{
-    Bucket, ListEntry, ListObjects, ListPage, LocatedObject, LocatedVersion, Lookup, MAX_LOOKUPS,
-    MetadataError, ObjectLock, ObjectVersion, WallTime,
+    Bucket, ExtentPlace, ListEntry, ListObjects, ListPage, LocatedObject, LocatedVersion, Lookup,
+    LookupPurpose, MAX_LOOKUPS, MetadataError, ObjectLock, ObjectVersion, WallTime,
 };
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::BucketKey;
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind};
 use types::cluster_settings::Setting;
 use types::id::{BucketId, VersionId};
-use types::manifest::LocatedExtent;
+use types::manifest::{BlobLocation, LocatedExtent};
 use types::name::{BucketName, ObjectKey};
 use types::secret::DataKey;
 use types::size::{ByteCount, ByteOffset};
@@ -206,8 +206,12 @@ impl Objects {
         {
             return Err(MetadataError::Erased(erasure.destruction));
         }
-        let mut extents = Vec::with_capacity(found.extents.len());
+        let (mut extents, mut places) = (Vec::with_capacity(found.extents.len()), Vec::new());
         for extent in &found.extents {
+            if request.purpose == LookupPurpose::Places {
+                places.extend(place_of(extent));
+                continue;
+            }
             let known = earlier.and_then(|earlier| earlier.key_of(extent));
             let key = match known {
                 Some(key) => key,
@@ -233,10 +237,11 @@ impl Objects {
                 .map_or(WallTime(0), |head| head.modified),
             attributes,
             first: ByteOffset::new(found.wanted.start),
-            wanted: ByteCount::new(found.wanted.end - found.wanted.start),
+            wanted: request.bytes_read(&found.wanted),
             parts: parts.map_or(0, |manifest| manifest.parts),
             tags: found.head.as_ref().map_or(0, |head| head.tag_count),
             extents,
+            places,
             valid_for_ms,
             lock: found
                 .head
@@ -367,6 +372,20 @@ impl Objects {
     pub(crate) async fn buckets(&self) -> Result<Vec<Bucket>, MetadataError> {
         self.core.read(all_buckets).await
     }
+}
+
+fn place_of(found: &FoundExtent) -> Option<ExtentPlace> {
+    let BlobLocation::Runs { profile, runs } = &found.place else {
+        return None;
+    };
+    Some(ExtentPlace {
+        object_offset: found.object_offset,
+        blob_offset: found.extent.offset,
+        length: found.extent.length,
+        blob_length: found.blob_length,
+        profile: *profile,
+        runs: runs.clone(),
+    })
 }
 
 /// The [`Attributes`] that a listing shows. It does not decode the others, because a page has up to a thousand objects.

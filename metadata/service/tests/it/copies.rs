@@ -88,6 +88,7 @@ impl Gateway {
             version: None,
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         self.server.lookup(lookup).await
     }

@@ -475,6 +475,7 @@ async fn a_version_is_read_like_a_bucket() {
         version,
         fence: None,
         with_fillers: false,
+        purpose: Default::default(),
     };
     let found = gateway.server.lookup(lookup(None)).await.unwrap();
     assert_eq!((found.version, found.length.get()), (old, 5));

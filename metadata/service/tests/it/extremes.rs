@@ -669,6 +669,7 @@ fn lookup() -> impl Strategy<Value = Lookup> {
         version: None,
         fence: None,
         with_fillers: false,
+        purpose: Default::default(),
     })
 }
 

@@ -141,6 +141,7 @@ impl<'m> Trial<'m> {
             version: Some(self.version),
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         locate(&self.machine.store, &lookup).unwrap()
     }

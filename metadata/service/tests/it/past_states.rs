@@ -90,6 +90,7 @@ impl Mirror {
                 version: None,
                 fence: None,
                 with_fillers: false,
+                purpose: Default::default(),
             };
             locate(self.store(), &lookup).unwrap().unwrap().version
         })

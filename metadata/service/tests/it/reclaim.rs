@@ -148,6 +148,7 @@ fn a_dead_blob_goes_step_by_step() {
             version: Some(commit.version),
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         let found = locate(&world.machine.store, &lookup).unwrap();
         found.map(|found| (found.length.get(), found.extents.len(), found.past_for_ms))

@@ -317,6 +317,7 @@ async fn who_reads_an_old_version_reads_on() {
                 version: Some(version),
                 fence: None,
                 with_fillers: false,
+                purpose: Default::default(),
             };
             match gateway.server.lookup(lookup).await {
                 Ok(_) => read += 1,

@@ -228,6 +228,7 @@ impl Gateway {
             version: None,
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         }
     }
 }

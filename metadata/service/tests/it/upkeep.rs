@@ -66,6 +66,7 @@ impl Gateway {
             version: Some(version),
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         let located = self.server.lookup(lookup).await?;
         assert_eq!(located.extents.len(), 1);

@@ -153,6 +153,7 @@ impl World {
             version,
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         let found = locate(&self.machine.store, &lookup).unwrap()?;
         Ok(found.extents.iter().map(|at| at.extent.length.get()).sum())
@@ -671,6 +672,7 @@ fn a_part_is_located_by_its_number() {
             version: None,
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         let found = locate(&world.machine.store, &lookup).unwrap()?;
         let starts = found

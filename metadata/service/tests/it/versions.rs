@@ -477,6 +477,7 @@ impl Gateway {
             version: None,
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         let alone = self.server.lookup_version(lookup.clone(), version).await;
         // The current version in the same call must not lend it anything.

@@ -17,7 +17,9 @@ use crate::admin::report::{
 use crate::certificates::s3_certificate::CertificateFiles;
 use anyhow::{Context, Result, bail};
 use ca::Role;
-use client::{ClientConfig, GatewayFitness, RemoteMetadata, StorageNodes, VitalsReporter};
+use client::{
+    ClientConfig, GatewayFitness, Nearness, RemoteMetadata, StorageNodes, VitalsReporter,
+};
 use gateway::{
     AdminOperations, DrainSignal, EventConfig, IdentityProvider, Limits, MetricsRecorder,
     ProxyMode, ProxyNetwork, SharingConfig, TlsEndpoint, TrustedProxies,
@@ -458,9 +460,11 @@ impl RunningGateway {
             Arc::clone(&nodes),
             move || listed.records(),
         );
+        let nearness = Arc::new(Nearness::of_gateway(process.cluster, process.node));
+        let vitals = reporter.run_for_gateway(Arc::clone(&fitness), Arc::clone(&nearness));
         let tasks = [
             process.start_remembering(&servers),
-            BackgroundTask::spawn("vitals", reporter.run_for_gateway(Arc::clone(&fitness))),
+            BackgroundTask::spawn("vitals", vitals),
         ];
         let drain = DrainSignal::default();
         let mut disks = DiskSources {
@@ -493,6 +497,7 @@ impl RunningGateway {
             memory: config.transfer_memory,
             read_cache: config.read_cache,
             provider: config.crypto_provider,
+            nearness,
             ..ClientConfig::new(process.node)
         };
         let mut limits = Limits::for_machine(Machine::this());

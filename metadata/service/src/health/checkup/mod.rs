@@ -11,11 +11,13 @@
 //! | `troubles` | who is to blame for what they report |
 //! | `disk_times` | which data disks hang or are slow |
 //! | `job_reports` | the background jobs of all servers |
+//! | `near_gateways` | which gateways stand beside disks |
 //! | `stopping` | whether servers may stop now |
 
 pub(crate) mod disk_times;
 pub(crate) mod gateways;
 pub(crate) mod job_reports;
+pub(crate) mod near_gateways;
 mod stopping;
 pub(crate) mod troubles;
 mod vitals;

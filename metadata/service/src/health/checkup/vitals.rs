@@ -64,7 +64,13 @@ impl Health {
             .lock()
             .complaints
             .hear(gateway, Reporter::Gateway, report.vitals, now);
+        let near_gateways = self
+            .heard
+            .lock()
+            .near_gateways
+            .hear(gateway, report.near, now);
         Ok(Advice {
+            near_gateways,
             step_aside: self.stands_aside(gateway),
             silent_servers: silent.into_iter().collect(),
         })

@@ -99,6 +99,7 @@ async fn objects_are_the_same_under_another_coding() {
     let first = body.next().await.unwrap().unwrap();
     let wanted = WantedRange {
         with_fillers: false,
+        purpose: Default::default(),
         bucket: (&site.gateway.bucket).into(),
         key: key("65537"),
         version: None,

@@ -111,6 +111,7 @@ async fn all_about(
         version: None,
         fence: None,
         with_fillers: false,
+        purpose: Default::default(),
     };
     let fits = QuotaCheck {
         bucket,

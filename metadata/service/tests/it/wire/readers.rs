@@ -214,6 +214,7 @@ fn a_relabelling_closes_a_bucket_on_all_members_at_once() {
             version: None,
             fence: None,
             with_fillers: false,
+            purpose: Default::default(),
         };
         let server = RemoteServices(OneServer(channel));
         world

@@ -64,6 +64,7 @@ fn many_readers_are_spread_and_wait_for_no_follower() {
     // A batch is split among the servers, and its answers keep their order.
     let wanted = (0..64).map(|register| WantedRange {
         with_fillers: false,
+        purpose: Default::default(),
         bucket: KnownBucket::from(&registers.bucket),
         key: key(register),
         version: None,
