@@ -101,7 +101,7 @@ pub(super) fn compare(
     let read = |matched: &MatchedFile, fetched: Option<Bytes>| {
         let reader = source.reader(&matched.file, &matched.sums, &[]);
         let mut reader = reader.with_bytes(fetched);
-        while let Some(piece) = reader.next(8 * MIB)? {
+        while let Some(piece) = reader.next(16 * MIB)? {
             done.fetch_add(piece.bytes.len() as u64, Relaxed);
         }
         reader.finish()

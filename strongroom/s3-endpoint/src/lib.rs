@@ -5,6 +5,7 @@
 //! store_settings.rs      the address, the region and the authorities that they name for a store
 //! endpoints.rs           a list of addresses
 //! balancer/              spreads requests over the gateways, and leaves those that hang or drain
+//! near/                  divides ranges among the gateways that stand beside their bytes
 //! credential_source.rs   where they say that credentials come from
 //! credential_cache.rs    gets credentials, and renews them
 //! credential_process.rs  credentials that a program prints
@@ -34,6 +35,7 @@ mod credential_source;
 mod endpoints;
 mod listing;
 mod login_store;
+mod near;
 mod response;
 mod signature;
 mod store_settings;
@@ -45,6 +47,7 @@ pub use credential_cache::CredentialError;
 pub use endpoints::Endpoints;
 pub use listing::{ListedObject, Listing, listed_key};
 pub use login_store::{LoginProfile, LoginStore};
+pub use near::{Span, WantedBytes};
 pub use response::S3Answer;
 pub use response::S3Refusal;
 pub use response::element;
@@ -57,6 +60,8 @@ use balancer::{Balancer, Connector, Tunnel};
 use bytes::Bytes;
 use credential_cache::CredentialCache;
 use messages::accounts::Credential;
+use messages::near::GatewayId;
+use near::HintCache;
 use percent_encoding::utf8_percent_encode;
 use reqwest::{Body, Certificate, Method, Request, Url};
 use signature::{AwsCredentials, Signable};
@@ -80,6 +85,7 @@ pub struct S3Endpoint {
     authorities: Vec<PathBuf>,
     credentials: CredentialCache,
     sts: Sts,
+    hints: HintCache,
 }
 
 /// Another S3 store, which has its own key and trusts other authorities. Its profile says what is `None` here.
@@ -178,6 +184,7 @@ impl S3Endpoint {
                 .map(|(_, path)| path)
                 .collect(),
             credentials,
+            hints: HintCache::default(),
         })
     }
 
@@ -238,6 +245,20 @@ impl S3Endpoint {
         path: &str,
         query: &[(&str, &str)],
         headers: &[(&str, &str)],
+        body: (Body, Duration),
+    ) -> Result<S3Response> {
+        self.open_near(None, method, path, query, headers, body)
+            .await
+    }
+
+    /// The same at this gateway, if it is in use. Any other one gives the same answer.
+    pub async fn open_near(
+        &self,
+        near: Option<GatewayId>,
+        method: &Method,
+        path: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
         (body, time): (Body, Duration),
     ) -> Result<S3Response> {
         ensure!(is_addressable(path), "a URL cannot name {path:?}");
@@ -255,7 +276,10 @@ impl S3Endpoint {
         *request.timeout_mut() = Some(time);
         let second = request.try_clone();
         let credentials = self.credentials.get(&self.sts).await?;
-        let mut refusal = match self.exchange(request, &signable, &credentials).await? {
+        let mut refusal = match self
+            .exchange(near, request, &signable, &credentials)
+            .await?
+        {
             Ok(response) => return Ok(response),
             Err(refusal) => refusal,
         };
@@ -263,7 +287,9 @@ impl S3Endpoint {
             && let Some(renewed) = self.credentials.renew(&self.sts, &credentials).await?
         {
             match second {
-                Some(request) => return Ok(self.exchange(request, &signable, &renewed).await??),
+                Some(request) => {
+                    return Ok(self.exchange(near, request, &signable, &renewed).await??);
+                }
                 None => refusal.has_new_credentials = true,
             }
         }
@@ -282,13 +308,14 @@ impl S3Endpoint {
 
     async fn exchange(
         &self,
+        near: Option<GatewayId>,
         request: Request,
         signable: &Signable<'_>,
         credentials: &AwsCredentials,
     ) -> Result<Result<S3Response, S3Refusal>> {
         let signature = Some((signable, credentials));
         // On the heap: the future is large, and each caller would have room for it.
-        let response = Box::pin(self.balancer.send(request, signature)).await?;
+        let response = Box::pin(self.balancer.send_near(near, request, signature)).await?;
         let status = response.status();
         if status.is_success() {
             return Ok(Ok(response));

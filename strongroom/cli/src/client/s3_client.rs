@@ -99,6 +99,11 @@ impl S3Client {
         Ok(S3Download { runtime, response })
     }
 
+    /// Runs several requests of the [endpoint](Self::endpoint) at once.
+    pub fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
+        self.runtime.block_on(work)
+    }
+
     pub fn prepare<'a>(&'a self, method: Method, path: &'a str) -> S3Request<'a> {
         S3Request {
             client: self,

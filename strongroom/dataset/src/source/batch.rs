@@ -1,15 +1,20 @@
-//! Reads many small objects of a Strongroom bucket in one request.
+//! Reads from a Strongroom bucket by batches: many small objects in one request, or a long range from its near gateways.
 //!
-//! A batch only saves requests, and judges no object. Whatever it does not deliver is read by a GET, which says what is
+//! A batch only saves time, and judges no object. Whatever it does not deliver is read by a GET, which says what is
 //! wrong.
 
 use super::SourceFile;
 use bytes::Bytes;
 use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
+use futures::future::join_all;
+use messages::near::{GatewayId, MAX_RANGES};
 use reqwest::Method;
+use s3_endpoint::{S3Answer, TIMEOUT, WantedBytes};
 use serde_json::json;
-use std::io::Read;
+use std::collections::BTreeMap;
+use std::io::Cursor;
+use std::ops::Range;
 use types::size::{KIB, MIB};
 
 /// Longer objects have a request of their own.
@@ -72,21 +77,68 @@ pub(super) fn read(
     contents(&tar, files.iter().map(|file| file.length))
 }
 
+/// A range of a current object, from the gateways beside its bytes. `None` also if no gateway is near them.
+pub(super) fn read_near(
+    client: &S3Client,
+    location: &Location,
+    file: &SourceFile,
+    range: Range<u64>,
+) -> Option<Bytes> {
+    let (endpoint, key) = (
+        client.endpoint(),
+        format!("{}{}", location.prefix, file.name),
+    );
+    let length = usize::try_from(range.end - range.start).ok()?;
+    let wanted = [WantedBytes {
+        key: &key,
+        size: file.length,
+        range,
+    }];
+    let spans = client
+        .block_on(endpoint.divide(&location.bucket, &wanted))
+        .pop()?;
+    let mut shares = BTreeMap::<_, Vec<[u64; 2]>>::new();
+    for (bytes, gateway) in &spans {
+        shares
+            .entry(*gateway)
+            .or_default()
+            .push([bytes.start, bytes.end - bytes.start]);
+    }
+    if shares.keys().all(Option::is_none) || shares.values().any(|it| it.len() > MAX_RANGES) {
+        return None;
+    }
+    let read = async |(gateway, ranges): (Option<GatewayId>, Vec<[u64; 2]>)| {
+        let length: u64 = ranges.iter().map(|[_, length]| length).sum();
+        let line = json!({"key": key, "current_etag": file.etag_and_date().0, "ranges": ranges, "name": "0"});
+        let (query, body) = ([("batch", "")], (line.to_string().into(), TIMEOUT));
+        let response =
+            endpoint.open_near(gateway, &Method::POST, &location.bucket, &query, &[], body);
+        let limit = usize::try_from(length + ENTRY_OVERHEAD).ok();
+        let tar = S3Answer::read(response.await.ok()?, limit).await.ok()?.body;
+        Some((gateway, contents(&tar, [length].into_iter()).pop()??))
+    };
+    let shares = client.block_on(join_all(shares.into_iter().map(read)));
+    let mut shares: BTreeMap<_, Bytes> = shares.into_iter().collect::<Option<_>>()?;
+    let mut joined = Vec::with_capacity(length);
+    for (bytes, gateway) in spans {
+        let length = usize::try_from(bytes.end - bytes.start).ok()?;
+        joined.extend_from_slice(&shares.get_mut(&gateway)?.split_to(length));
+    }
+    Some(joined.into())
+}
+
 /// An entry counts only if it is complete, has no mark, and has the expected number and length.
-fn contents(tar: &[u8], lengths: impl Iterator<Item = u64>) -> Vec<Option<Bytes>> {
-    let mut archive = tar::Archive::new(tar);
-    let mut entries = archive.entries().into_iter().flatten();
+fn contents(tar: &Bytes, lengths: impl Iterator<Item = u64>) -> Vec<Option<Bytes>> {
+    let mut archive = tar::Archive::new(Cursor::new(tar));
+    let mut entries = archive.entries_with_seek().into_iter().flatten();
     let content = |(number, length): (usize, u64)| {
         let mut entry = entries.next()?.ok()?;
         let is_expected = entry.pax_extensions().ok()?.is_none()
             && *entry.path_bytes() == *number.to_string().as_bytes()
             && entry.size() == length;
-        if !is_expected {
-            return None;
-        }
-        let mut bytes = Vec::new();
-        entry.read_to_end(&mut bytes).ok()?;
-        (bytes.len() as u64 == length).then(|| Bytes::from(bytes))
+        let begins = usize::try_from(entry.raw_file_position()).ok()?;
+        let ends = begins.checked_add(usize::try_from(length).ok()?)?;
+        (is_expected && ends <= tar.len()).then(|| tar.slice(begins..ends))
     };
     lengths.enumerate().map(content).collect()
 }
@@ -122,8 +174,8 @@ mod tests {
                 .unwrap();
         }
         let tar = tar.into_inner().unwrap();
-        let cut = &tar[..tar.len() - 3 * 512];
-        let found = contents(cut, [0, 0, 5, 5, 5, 700, 0].into_iter());
+        let cut = Bytes::copy_from_slice(&tar[..tar.len() - 3 * 512]);
+        let found = contents(&cut, [0, 0, 5, 5, 5, 700, 0].into_iter());
         let found = Vec::from_iter(found.iter().map(|it| it.as_ref().map(Bytes::len)));
         assert_eq!(found, [Some(0), None, None, None, Some(5), None, None]);
     }

@@ -2,7 +2,7 @@
 
 use super::failures::{Failures, concerns_all_objects, of_object};
 use super::left_behind::{Carried, LeftBehind};
-use super::{Coding, Piece, SourceFile, SourceOptions, content_headers};
+use super::{Coding, Piece, SourceFile, SourceOptions, batch, content_headers};
 use crate::findings::{FileProblem, Findings, Kind};
 use crate::tags::{self, Tag};
 use anyhow::{Context, Result, anyhow, ensure};
@@ -180,18 +180,31 @@ impl SourceBucket {
             let problem = error.downcast_ref::<FileProblem>();
             problem.is_some_and(|it| it.kind == Kind::Changed)
         };
-        let get = || match self.get(file, &range, coding) {
+        let get = |range: &Range<u64>| match self.get(file, range, coding) {
             Err(error) if coding == Coding::Plain && differs(&error) => {
-                self.get(file, &range, Coding::Gzip)
+                self.get(file, range, Coding::Gzip)
             }
             answer => answer,
         };
-        let mut answer = get()?;
+        let near = (file.version.is_none() && self.client.endpoint().has_near_gateways())
+            .then(|| batch::read_near(&self.client, &self.location, file, range.clone()));
+        let mut near = near.flatten();
+        let mut answer = match &near {
+            None => get(&range)?,
+            // A batch has no headers, and only those of the first piece count.
+            Some(_) if range.start == 0 => get(&(0..1))?,
+            Some(bytes) => {
+                return Ok(Piece {
+                    bytes: bytes.clone(),
+                    ..Piece::default()
+                });
+            }
+        };
         let (etag, _) = file.etag_and_date();
         if range.start == 0 {
             if let Some(wait) = wait_for_next_date(&answer.headers) {
                 std::thread::sleep(wait);
-                answer = get()?;
+                (answer, near) = (get(&range)?, None);
             }
             self.left_behind.note(&answer.headers);
         }
@@ -204,7 +217,7 @@ impl SourceBucket {
             headers: content_headers::kept(&answer.headers),
             retention: retention(&answer.headers).unwrap_or_default(),
             named_key: content_headers::named_key(&answer.headers),
-            bytes: answer.body,
+            bytes: near.unwrap_or(answer.body),
             md5,
         })
     }

@@ -15,6 +15,8 @@ use tokio::time::{Instant, timeout};
 /// A batch is full once it has so many blocks' worth of bytes, or so many items.
 pub(super) const BATCH_BLOCKS: u64 = 128;
 pub(super) const BATCH_ITEMS: usize = 256;
+/// For read-ahead that is divided among gateways. Each of them makes a lookup and an audit record for its share.
+pub(super) const NEAR_BATCH_BLOCKS: u64 = 4 * BATCH_BLOCKS;
 /// Items wait no longer than this for a slow batch, and no longer for its readers.
 const MAX_GATHERING: Duration = Duration::from_millis(25);
 /// With so many bytes, the cost of a request is small beside theirs, and they do not wait.
@@ -68,13 +70,13 @@ impl Item {
 
 impl Batch {
     /// Takes as many items as fit. `None`: there are none.
-    pub(super) fn of(items: impl Iterator<Item = Item>) -> Option<Self> {
-        let batch = Self::default().filled_from(items);
+    pub(super) fn of(items: impl Iterator<Item = Item>, blocks: u64) -> Option<Self> {
+        let batch = Self::default().filled_from(items, blocks);
         (!batch.items.is_empty()).then_some(batch)
     }
 
-    fn filled_from(mut self, mut items: impl Iterator<Item = Item>) -> Self {
-        while self.is_below(BATCH_ITEMS, BATCH_BLOCKS * BLOCK_BYTES)
+    fn filled_from(mut self, mut items: impl Iterator<Item = Item>, blocks: u64) -> Self {
+        while self.is_below(BATCH_ITEMS, blocks * BLOCK_BYTES)
             && let Some(item) = items.next()
         {
             self.push(item);
@@ -107,7 +109,8 @@ impl Gathering {
             self.wait_for_readers(last, &mut batch).await;
         }
         self.fill(&mut batch, 1).await;
-        let batch = batch.filled_from(std::iter::from_fn(|| self.arrivals.try_recv().ok()));
+        let arrived = std::iter::from_fn(|| self.arrivals.try_recv().ok());
+        let batch = batch.filled_from(arrived, BATCH_BLOCKS);
         let (_sender, answered) = oneshot::channel();
         self.last = Some(SentBatch {
             items: batch.items.len(),

@@ -1,19 +1,22 @@
 //! Gets claimed blocks and leases, from the cluster or from the cache. Each claim is settled exactly once.
 //!
-//! Nothing is repeated here. A failure goes to the readers that wait, and they ask again.
+//! Only what a near gateway has not delivered is repeated here. Any other failure goes to the readers that wait, and they ask again.
 
-use super::batches::{Batch, Gathering, Item, Unanswered};
+use super::batches::{BATCH_BLOCKS, Batch, Gathering, Item, NEAR_BATCH_BLOCKS, Unanswered};
 use super::blocks::{Arrival, Blocks, Need};
 use super::leases::Leases;
 use super::pace::Pace;
+use super::shares::{Pieces, Share, divide};
 use crate::cache::Cache;
 use crate::failure::Failure;
 use crate::ids::{BlockId, File, Inode};
 use crate::lease::{LeaseTerms, Moment, Stamp};
 use crate::version::Version;
 use bytes::Bytes;
+use futures::future::join_all;
+use messages::near::GatewayId;
 use parking_lot::Mutex;
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -139,7 +142,7 @@ impl Fetcher {
             // The receiver ends only with the process.
             return items.for_each(|item| drop(self.gathering.send(item)));
         }
-        while let Some(batch) = Batch::of(&mut items) {
+        while let Some(batch) = Batch::of(&mut items, self.batch_blocks()) {
             let fetcher = Arc::clone(self);
             tokio::spawn(essential("batch", async move {
                 let _turn = match lane {
@@ -148,6 +151,14 @@ impl Fetcher {
                 };
                 fetcher.fetch(batch, None).await;
             }));
+        }
+    }
+
+    /// So many blocks are best asked for together.
+    pub(super) fn batch_blocks(&self) -> u64 {
+        match self.version.has_near_gateways() {
+            true => NEAR_BATCH_BLOCKS,
+            false => BATCH_BLOCKS,
         }
     }
 
@@ -170,35 +181,71 @@ impl Fetcher {
     }
 
     async fn fetch(&self, batch: Batch, unanswered: Option<Unanswered>) {
-        let mut items = batch.items;
-        if let Err(failure) = self.receive(&mut items, unanswered).await {
-            items.iter().for_each(|item| self.fail(item, &failure));
+        let unanswered = unanswered.map(Arc::new);
+        if !self.version.has_near_gateways() {
+            return self
+                .fetch_anywhere(batch.items.into_iter(), unanswered)
+                .await;
+        }
+        let ranges = Vec::from_iter(batch.items.iter().map(|it| (&*it.file, it.bytes())));
+        let spans = self.version.divide(ranges).await;
+        let shares = divide(batch.items.into_iter().zip(spans)).into_iter();
+        let fetch = |(gateway, share)| self.fetch_near(gateway, share, unanswered.clone());
+        let fetches = join_all(shares.map(fetch));
+        drop(unanswered);
+        fetches.await;
+    }
+
+    async fn fetch_near(
+        &self,
+        gateway: Option<GatewayId>,
+        mut share: Share,
+        unanswered: Option<Arc<Unanswered>>,
+    ) {
+        // The failure may be of this gateway alone.
+        if self.receive(gateway, &mut share, unanswered).await.is_err() {
+            let rest = Vec::from_iter(share.into_iter().flat_map(Pieces::into_items));
+            self.fetch_anywhere(rest.into_iter(), None).await;
         }
     }
 
-    /// Settles items as they arrive, and leaves in `items` what is not settled.
+    async fn fetch_anywhere(
+        &self,
+        items: impl Iterator<Item = Item>,
+        unanswered: Option<Arc<Unanswered>>,
+    ) {
+        let mut share: Share = items.map(Pieces::from).collect();
+        if let Err(failure) = self.receive(None, &mut share, unanswered).await {
+            share.iter().for_each(|item| self.fail(item, &failure));
+        }
+    }
+
+    /// Settles blocks as they arrive, and leaves in `share` what is not settled.
     async fn receive(
         &self,
-        items: &mut VecDeque<Item>,
-        unanswered: Option<Unanswered>,
+        gateway: Option<GatewayId>,
+        share: &mut Share,
+        unanswered: Option<Arc<Unanswered>>,
     ) -> Result<(), Failure> {
-        let ranges = Vec::from_iter(items.iter().map(|it| (&*it.file, it.bytes())));
-        let (mut entries, sent) = self.version.read(ranges).await?;
+        let ranges = Vec::from_iter(share.iter().map(|it| (&*it.file, it.bytes())));
+        let (mut entries, sent) = self.version.read(gateway, ranges).await?;
         drop(unanswered);
-        while let Some(item) = items.front_mut() {
+        while let Some(item) = share.front_mut() {
             match entries.begin(item.length()).await? {
                 Ok(stamp) => {
                     self.grant(item.file.inode, sent, stamp);
-                    while !item.blocks.is_empty() {
-                        let number = item.blocks.start;
-                        let bytes = entries.take(item.file.block_length(number)).await?;
-                        item.blocks.start += 1;
-                        self.deliver(item.file.block(number), bytes).await;
+                    while let Some(blocks) = item.blocks.front_mut() {
+                        for number in blocks.clone() {
+                            let bytes = entries.take(item.file.block_length(number)).await?;
+                            blocks.start += 1;
+                            self.deliver(item.file.block(number), bytes).await;
+                        }
+                        item.blocks.pop_front();
                     }
                 }
                 Err(failure) => self.fail(item, &failure),
             }
-            items.pop_front();
+            share.pop_front();
         }
         entries.finish().await;
         Ok(())
@@ -218,7 +265,7 @@ impl Fetcher {
         }
     }
 
-    fn fail(&self, Item { file, blocks }: &Item, failure: &Failure) {
+    fn fail(&self, Pieces { file, blocks }: &Pieces, failure: &Failure) {
         let mut state = self.state.lock();
         if !matches!(failure, Failure::Unavailable(_)) {
             state
@@ -227,7 +274,7 @@ impl Fetcher {
             state.blocks.forget(file.inode);
         }
         let arrival: Arrival = Err(failure.clone());
-        for number in blocks.clone() {
+        for number in blocks.iter().cloned().flatten() {
             state.settle(file.block(number), &arrival);
         }
         state.answer(file.inode, &Err(failure.clone()));

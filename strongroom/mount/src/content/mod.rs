@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! open, read --> what is missing or will be needed --> fetcher --> cluster, cache
-//!                blocks.rs, leases.rs,                 batches.rs
+//!                blocks.rs, leases.rs,                 batches.rs, shares.rs
 //!                trails.rs, walks.rs, pace.rs
 //! ```
 //!
@@ -14,6 +14,7 @@ mod blocks;
 mod fetcher;
 mod leases;
 mod pace;
+mod shares;
 mod trails;
 mod walks;
 
@@ -23,7 +24,6 @@ use crate::ids::{BLOCK_BYTES, File, Inode};
 use crate::lease::{LeaseTerms, Moment};
 use crate::names::Names;
 use crate::version::Version;
-use batches::BATCH_BLOCKS;
 use blocks::Need;
 use bytes::Bytes;
 use fetcher::{Fetcher, Lane, Order, State};
@@ -43,7 +43,7 @@ const STEP_BLOCKS: u64 = 4;
 const STREAM_WINDOW: Window = Window {
     each: 256,
     all: 512,
-    together: BATCH_BLOCKS / STEP_BLOCKS,
+    together: 0,
     credit: 0,
 };
 
@@ -198,6 +198,7 @@ impl Content {
     }
 
     fn read_ahead(&self, file: &Arc<File>, numbers: Range<u64>) {
+        let together = self.fetcher.batch_blocks() / STEP_BLOCKS;
         for at in numbers.start / STEP_BLOCKS..numbers.end.div_ceil(STEP_BLOCKS) {
             let (mut state, mut order, now) =
                 (self.fetcher.state.lock(), Order::default(), Moment::now());
@@ -206,6 +207,7 @@ impl Content {
                     .all
                     .min(state.block_pace.ahead(now) / STEP_BLOCKS),
                 credit: state.blocks.spare_credit() / (STEP_BLOCKS * BLOCK_BYTES),
+                together,
                 ..STREAM_WINDOW
             };
             let ahead = self.streams.lock().step(

@@ -19,9 +19,11 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use cli::client::location::Location;
 use cli::client::s3_client::refusal;
+use messages::near::GatewayId;
 use reqwest::Method;
 use s3_endpoint::{
-    CredentialError, Listing, S3Answer, S3Endpoint, S3Response, TIMEOUT, is_bad_certificate,
+    CredentialError, Listing, S3Answer, S3Endpoint, S3Response, Span, TIMEOUT, WantedBytes,
+    is_bad_certificate,
 };
 use serde::Serialize;
 use std::ops::Range;
@@ -48,9 +50,18 @@ struct Line<'a> {
     key: &'a str,
     identity: &'a str,
     current_etag: &'a str,
-    range: [u64; 2],
+    #[serde(flatten)]
+    bytes: LineBytes,
     /// Its number, so that the tar needs no long names.
     name: String,
+}
+
+/// Each is the first byte and the length.
+#[derive(Serialize)]
+#[serde(rename_all = "lowercase")]
+enum LineBytes {
+    Range([u64; 2]),
+    Ranges(Vec<[u64; 2]>),
 }
 
 impl Version {
@@ -153,18 +164,38 @@ impl Version {
         Ok((page.ok_or_else(|| garbled("a listing"))?, sent))
     }
 
-    /// Asks for ranges of files. An empty range only asks for permission. Also returns when the request was sent.
+    pub(crate) fn has_near_gateways(&self) -> bool {
+        self.endpoint.has_near_gateways()
+    }
+
+    /// As [`S3Endpoint::divide`].
+    pub(crate) async fn divide(&self, ranges: Vec<(&File, Range<u64>)>) -> Vec<Vec<Span>> {
+        let wanted = Vec::from_iter(ranges.into_iter().map(|(file, range)| WantedBytes {
+            key: &file.key,
+            size: file.size,
+            range,
+        }));
+        self.endpoint.divide(&self.bucket, &wanted).await
+    }
+
+    /// Asks for ranges of files, which share an entry for each file. An empty range only asks for permission. Also returns
+    /// when the request was sent.
     pub(crate) async fn read(
         &self,
-        ranges: Vec<(&File, Range<u64>)>,
+        near: Option<GatewayId>,
+        ranges: Vec<(&File, Vec<Range<u64>>)>,
     ) -> Result<(Entries<S3Response>, Moment), Failure> {
         let mut lines = Vec::new();
-        for (number, (file, range)) in ranges.into_iter().enumerate() {
+        for (number, (file, ranges)) in ranges.into_iter().enumerate() {
+            let ranges = Vec::from_iter(ranges.iter().map(|it| [it.start, it.end - it.start]));
             let line = Line {
                 key: &file.key,
                 identity: &self.identity,
                 current_etag: &file.etag,
-                range: [range.start, range.end - range.start],
+                bytes: match ranges[..] {
+                    [range] => LineBytes::Range(range),
+                    _ => LineBytes::Ranges(ranges),
+                },
                 name: number.to_string(),
             };
             serde_json::to_writer(&mut lines, &line).expect("a line is JSON");
@@ -175,10 +206,14 @@ impl Version {
         let (method, lines) = (Method::POST, Bytes::from(lines));
         let request = || {
             let body = (lines.clone().into(), TIMEOUT);
-            unless_silent(
-                self.endpoint
-                    .open(&method, &self.bucket, &query, &headers, body),
-            )
+            unless_silent(self.endpoint.open_near(
+                near,
+                &method,
+                &self.bucket,
+                &query,
+                &headers,
+                body,
+            ))
         };
         let response = self.ceiling.send(request).await;
         let (response, sent) = response.map_err(|error| failure(&error))?;

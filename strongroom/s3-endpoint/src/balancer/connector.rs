@@ -6,6 +6,7 @@
 use super::health::{PROBE_TIMEOUT, Probe};
 use anyhow::Result;
 use hyper_util::client::proxy::matcher::Matcher;
+use messages::near::{GATEWAY_HEADER, GatewayId};
 use reqwest::header::CONNECTION;
 use reqwest::{Certificate, Client, ClientBuilder, Method, NoProxy, Proxy, Response, Url};
 use std::error::Error;
@@ -100,19 +101,19 @@ impl Gateway {
 
     /// Sends an unsigned `OPTIONS /`. A gateway answers it from memory, and records no refusal. It takes a new
     /// connection, because a firewall may have forgotten an idle one.
-    pub(super) async fn probe(&self) -> Probe {
+    pub(super) async fn probe(&self) -> (Probe, Option<GatewayId>) {
         let Ok(client) = self.client_in(&self.probes, 0) else {
-            return Probe::Refused;
+            return (Probe::Refused, None);
         };
         let mut url = self.url.clone();
         url.set_path("/");
         url.set_query(None);
         let request = client.request(Method::OPTIONS, url).timeout(PROBE_TIMEOUT);
         match request.send().await {
-            Ok(response) if ends_connection(&response) => Probe::Closing,
-            Ok(_) => Probe::Answered,
-            Err(error) if error.is_timeout() || has_no_route(&error) => Probe::Silent,
-            Err(_) => Probe::Refused,
+            Ok(response) if ends_connection(&response) => (Probe::Closing, id_of(&response)),
+            Ok(response) => (Probe::Answered, id_of(&response)),
+            Err(error) if error.is_timeout() || has_no_route(&error) => (Probe::Silent, None),
+            Err(_) => (Probe::Refused, None),
         }
     }
 
@@ -151,6 +152,12 @@ impl fmt::Display for Gateway {
 pub(super) fn ends_connection(response: &Response) -> bool {
     let value = response.headers().get(CONNECTION);
     value.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"close"))
+}
+
+/// `None`: the gateway is near no disk.
+pub(super) fn id_of(response: &Response) -> Option<GatewayId> {
+    let id = response.headers().get(GATEWAY_HEADER)?;
+    id.to_str().ok()?.parse().ok()
 }
 
 /// The kernel soon reports a machine without power like this, while its open connections still wait.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! health.rs      what is known about one gateway        no I/O
+//! nearness.rs    its id in hints, and its pace          no I/O
 //! roster.rs      whom to ask, and when to give up       no I/O
 //! connector.rs   the connections to each gateway, and its probe
 //! ```
@@ -11,6 +12,7 @@
 
 mod connector;
 mod health;
+mod nearness;
 mod roster;
 #[cfg(test)]
 mod tests;
@@ -21,8 +23,9 @@ use super::endpoints::Endpoints;
 use super::signature::{AwsCredentials, Signable};
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
-use connector::{CONNECT_TIMEOUT, Gateway, ends_connection};
-use health::Event;
+use connector::{CONNECT_TIMEOUT, Gateway, ends_connection, id_of};
+use health::{Event, Probe};
+use messages::near::GatewayId;
 use parking_lot::Mutex;
 use reqwest::header::HeaderMap;
 use reqwest::{Request, Response, StatusCode};
@@ -57,6 +60,7 @@ struct Shared {
 pub struct S3Response {
     response: Response,
     lease: Lease,
+    received: u64,
 }
 
 /// A request was given up. It may have taken effect, or do so when the gateway continues.
@@ -69,6 +73,8 @@ struct Lease {
     balancer: Balancer,
     route: Route,
     gateway: Arc<Gateway>,
+    /// Since when the gateway is asked, if it was chosen by a hint.
+    near_since: Option<Instant>,
 }
 
 /// Whether a request has failed for want of a response: its connection has failed, or its gateway is hung.
@@ -110,12 +116,28 @@ impl Balancer {
     /// Sends a request to one of the gateways. Of its URL, only the path and the query count.
     pub(crate) async fn send(
         &self,
+        request: Request,
+        signature: Option<(&Signable<'_>, &AwsCredentials)>,
+    ) -> Result<S3Response> {
+        self.send_near(None, request, signature).await
+    }
+
+    /// The gateways that [`Self::send_near`] can ask now, in order.
+    pub(crate) fn near_gateways(&self) -> Vec<GatewayId> {
+        let all = self.0.roster.lock().near_gateways(Instant::now());
+        all.into_iter().map(|(id, _)| id).collect()
+    }
+
+    /// Tries this gateway first, unless it was left.
+    pub(crate) async fn send_near(
+        &self,
+        mut near: Option<GatewayId>,
         mut request: Request,
         signature: Option<(&Signable<'_>, &AwsCredentials)>,
     ) -> Result<S3Response> {
         let (began, mut tried) = (Instant::now(), Vec::new());
         let mut failure = None;
-        while let Some(lease) = self.choose(&tried).await {
+        while let Some(lease) = self.choose(near.take(), &tried).await {
             // A stream has no copy.
             let copy = request.try_clone();
             let mut url = lease.gateway.url.clone();
@@ -143,19 +165,23 @@ impl Balancer {
     }
 
     /// Waits at most for a lookup and a probe. `None`: all gateways were tried.
-    async fn choose(&self, tried: &[Route]) -> Option<Lease> {
+    async fn choose(&self, near: Option<GatewayId>, tried: &[Route]) -> Option<Lease> {
+        let lease = |route, near_since| Lease {
+            balancer: self.clone(),
+            route,
+            gateway: self.gateway(route),
+            near_since,
+        };
         loop {
             let news = self.0.has_news.notified();
             self.begin_errands();
-            let choice = self.0.roster.lock().choose(tried, Instant::now());
+            let now = Instant::now();
+            if let Some(route) = near.and_then(|id| self.0.roster.lock().choose_near(id, now)) {
+                return Some(lease(route, Some(now)));
+            }
+            let choice = self.0.roster.lock().choose(tried, now);
             match choice {
-                Choice::Use(route) => {
-                    return Some(Lease {
-                        balancer: self.clone(),
-                        route,
-                        gateway: self.gateway(route),
-                    });
-                }
+                Choice::Use(route) => return Some(lease(route, None)),
                 Choice::AllTried => return None,
                 Choice::Wait => {
                     let _ = timeout(TICK, news).await;
@@ -190,7 +216,10 @@ impl Balancer {
 
     async fn probe(self, route: Route) {
         let gateway = self.gateway(route);
-        let result = gateway.probe().await;
+        let (result, id) = gateway.probe().await;
+        if result == Probe::Answered {
+            self.0.roster.lock().note_id(route, id, Instant::now());
+        }
         tracing::debug!(%gateway, ?result, "a gateway was probed");
         self.note(route, Event::Probed(result));
         self.0.has_news.notify_waiters();
@@ -214,7 +243,13 @@ impl S3Response {
             _ if ends_connection(&response) => Event::Closing,
             _ => Event::Served,
         });
-        Self { response, lease }
+        let (roster, id) = (&lease.balancer.0.roster, id_of(&response));
+        roster.lock().note_id(lease.route, id, Instant::now());
+        Self {
+            response,
+            lease,
+            received: 0,
+        }
     }
 
     pub fn status(&self) -> StatusCode {
@@ -229,6 +264,12 @@ impl S3Response {
     pub async fn chunk(&mut self) -> Result<Option<Bytes>> {
         let chunk = self.lease.watch(self.response.chunk()).await?;
         self.lease.note(Event::Moved);
+        self.received += chunk.as_ref().map_or(0, |it| it.len() as u64);
+        if let Some(since) = self.lease.near_since.take_if(|_| chunk.is_none()) {
+            let (roster, now) = (&self.lease.balancer.0.roster, Instant::now());
+            let response = (self.received, now - since);
+            roster.lock().note_pace(self.lease.route, response, now);
+        }
         Ok(chunk)
     }
 

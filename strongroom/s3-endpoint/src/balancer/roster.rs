@@ -5,6 +5,8 @@
 //! were left, so the roster never fails a request by itself.
 
 use super::health::{Event, Health, Need, Probe, State};
+use super::nearness::Nearness;
+use messages::near::GatewayId;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -61,6 +63,7 @@ struct Name {
 struct Member {
     route: Route,
     health: Health,
+    nearness: Nearness,
     /// False once its name has other addresses. It then stays until its requests have ended.
     is_listed: bool,
     /// Its address is not of the family that the system prefers. It is usually a second address of a gateway, and a policy
@@ -120,7 +123,10 @@ impl Roster {
             .members
             .iter_mut()
             .filter(|it| it.is_listed && is_current(names, it.route) && !tried.contains(&it.route))
-            .min_by_key(|it| (it.rank(), it.health.load(), it.last_request));
+            .min_by_key(|it| {
+                let is_slow = it.nearness.is_slow(now);
+                (it.rank(), is_slow, it.health.load(), it.last_request)
+            });
         let Some(best) = best else {
             return match awaits_lookup {
                 true => Choice::Wait,
@@ -135,6 +141,43 @@ impl Roster {
         best.last_request = self.requests;
         best.health.begin_request(now);
         Choice::Use(best.route)
+    }
+
+    /// The gateways that near reads may ask now, in the order of their ids.
+    pub(super) fn near_gateways(&self, now: Instant) -> Vec<(GatewayId, Route)> {
+        let is_usable = |it: &&Member| {
+            matches!(it.health.state(), State::Up | State::Unknown)
+                && it.is_listed
+                && !it.is_spare
+                && is_current(&self.names, it.route)
+        };
+        let usable = self.members.iter().filter(is_usable);
+        let usable = usable.filter_map(|it| Some((it.nearness.id(now)?, it.route)));
+        let mut usable = Vec::from_iter(usable.filter(|_| !self.is_alone()));
+        usable.sort_by_key(|(id, _)| *id);
+        usable
+    }
+
+    /// As [`Self::choose`], if this gateway may be asked.
+    pub(super) fn choose_near(&mut self, id: GatewayId, now: Instant) -> Option<Route> {
+        let (_, route) = self.near_gateways(now).into_iter().find(|it| it.0 == id)?;
+        self.member(route)?.health.begin_request(now);
+        Some(route)
+    }
+
+    pub(super) fn note_id(&mut self, route: Route, id: Option<GatewayId>, now: Instant) {
+        if let Some(member) = self.member(route) {
+            member.nearness.note_id(id, now);
+        }
+    }
+
+    /// A near response had so many bytes, and has taken so long.
+    pub(super) fn note_pace(&mut self, route: Route, response: (u64, Duration), now: Instant) {
+        let others = self.members.iter().filter(|it| it.route != route);
+        let others = others.filter_map(|it| it.nearness.pace(now)).collect();
+        if let Some(member) = self.member(route) {
+            member.nearness.note_response(response, others, now);
+        }
     }
 
     pub(super) fn release(&mut self, route: Route) {
@@ -198,6 +241,7 @@ impl Roster {
                 self.members.push(Member {
                     route,
                     health: Health::new(now),
+                    nearness: Nearness::default(),
                     is_listed: true,
                     is_spare: is_ipv4(address) != preferred,
                     last_request: 0,
