@@ -56,7 +56,7 @@ def test_requests_go_to_all_endpoints(
 
 def test_a_real_gateway_answers_a_probe_as_ready(bucket: str) -> None:
     prober = connections.Prober(os.environ["AWS_CA_BUNDLE"], (None, None), None, ())
-    assert prober.probe(Target(os.environ["AWS_ENDPOINT_URL"])) is Health.READY
+    assert prober.probe(Target(os.environ["AWS_ENDPOINT_URL"])) == (Health.READY, None)
 
 
 def test_a_bucket_in_the_host_is_spread(

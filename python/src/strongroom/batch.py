@@ -7,11 +7,10 @@ item, in the same order. This module writes the one and reads the other, without
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from functools import partial
 from json.encoder import encode_basestring as quote
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeAlias
 
-from strongroom.buffers import filled_bytes
+from strongroom.buffers import NewBytes
 from strongroom.errors import BrokenAnswerError
 from strongroom.tar import BLOCK, GLOBAL_PAX, PAX, records
 
@@ -22,6 +21,10 @@ LARGE = 64 << 10
 follows has to be copied."""
 SHORT_NAME = 100
 """Longer names of entries need a header more."""
+
+
+Memory: TypeAlias = Callable[[int, int], memoryview | list[memoryview] | None]
+"""Where the item with a number and a size goes: into one place, into several, or into `bytes`."""
 
 
 class Item(NamedTuple):
@@ -87,10 +90,8 @@ def request_line(item: str | Item) -> str:
     return line + "}"
 
 
-def entries(
-    source: Source, memory: Callable[[int, int], memoryview] | None = None
-) -> Iterator[bytes | memoryview | Missing]:
-    """The items of an answer. They are `bytes`, or lie in `memory(number, size)`."""
+def entries(source: Source, memory: Memory | None = None) -> Iterator[bytes | memoryview | Missing]:
+    """The items of an answer. Of an item in several places, this yields the first place."""
     buffer, at, ahead = b"", 0, READ_BYTES
     pax: dict[str, str] = {}
     number = 0
@@ -111,19 +112,21 @@ def entries(
             raise BrokenAnswerError("the answer of a batch is no tar")
         begin = at + BLOCK
         is_data = kind != PAX and kind != GLOBAL_PAX and "STRONGROOM.status" not in pax
+        place = memory(number, size) if memory and is_data else None
         if size < LARGE and not memory:
             # Reading only the rest would take two calls for each of the items that follow.
             while len(buffer) < begin + size:
                 buffer, begin = buffer[begin:] + _more(source, READ_BYTES), 0
         at = end = begin + size
         body: bytes | memoryview
-        if memory and is_data:
-            body = memory(number, size)
-            _fill(source, memoryview(buffer)[begin:end], body)
+        if place is not None:
+            place = place if isinstance(place, list) else [place]
+            _fill(source, memoryview(buffer)[begin:end], place)
+            body, place = place[0], None
         elif end <= len(buffer):
             body = buffer[begin:end]
         else:
-            body = filled_bytes(size, partial(_fill, source, memoryview(buffer)[begin:]))
+            body = _filled(source, memoryview(buffer)[begin:], size)
         if end > len(buffer):
             buffer, at = b"", 0
         at += -size % BLOCK
@@ -151,12 +154,19 @@ def _more(source: Source, most: int) -> bytes:
     raise BrokenAnswerError("the answer of a batch ends early")
 
 
-def _fill(source: Source, known: memoryview, target: memoryview) -> None:
+def _filled(source: Source, known: memoryview, size: int) -> bytes:
+    body = NewBytes(size)
+    _fill(source, known, [body.view])
+    return body.finish()
+
+
+def _fill(source: Source, known: memoryview, targets: list[memoryview]) -> None:
     """Writes the bytes that have arrived already, and reads the others in place."""
-    filled = len(known)
-    target[:filled] = known
-    while filled < len(target):
-        count = source.readinto(target[filled:])
-        if not count:
-            raise BrokenAnswerError("the answer of a batch ends early")
-        filled += count
+    for target in targets:
+        filled = min(len(known), len(target))
+        target[:filled], known = known[:filled], known[filled:]
+        while filled < len(target):
+            count = source.readinto(target[filled:])
+            if not count:
+                raise BrokenAnswerError("the answer of a batch ends early")
+            filled += count

@@ -12,7 +12,6 @@ import io
 import mmap
 import sys
 import weakref
-from collections.abc import Callable
 from typing import Any
 
 SMALLEST_BLOCK = 128 << 10
@@ -73,14 +72,18 @@ class Buffers:
                 excess -= size
 
 
-def filled_bytes(size: int, fill: Callable[[memoryview], None]) -> bytes:
-    """`bytes` whose memory `fill` has written in place."""
-    # CPython's `BytesIO` takes and returns its bytes without a copy if nothing else refers to them.
-    file = io.BytesIO(bytes(size))
-    with file.getbuffer() as view:
-        _prepare(view)
-        fill(view)
-    return file.getvalue()
+class NewBytes:
+    """`bytes` whose memory is written in place."""
+
+    def __init__(self, size: int) -> None:
+        # CPython's `BytesIO` takes and returns its bytes without a copy if no view of them is left.
+        self._file = io.BytesIO(bytes(size))
+        self.view = self._file.getbuffer()
+        _prepare(self.view)
+
+    def finish(self) -> bytes:
+        self.view.release()
+        return self._file.getvalue()
 
 
 def copy(target: memoryview, source: memoryview) -> None:

@@ -26,7 +26,9 @@ from strongroom.call import TOO_MANY, Body, Call, Items, Part, parts_ahead, read
 from strongroom.call import missing_error as missing_error
 from strongroom.credentials import REFUSED
 from strongroom.errors import BrokenAnswerError
+from strongroom.gateways.routing import asking
 from strongroom.memory_file import RequestBody
+from strongroom.near.reads import NearReads
 from strongroom.outage import Outage, error_code, is_renewal_late, may_pass, status
 from strongroom.reasons import Reason
 from strongroom.response import Response
@@ -90,6 +92,7 @@ class _Opened(NamedTuple):
     environment: Environment
     s3: Any
     threads: ThreadPoolExecutor
+    near: NearReads
 
 
 class Client:
@@ -306,7 +309,7 @@ class Client:
         if opened is None or opened.process != os.getpid():
             s3 = self._open_s3()
             threads = ThreadPoolExecutor(self._threads, "strongroom")
-            opened = _Opened(os.getpid(), environment(), s3, threads)
+            opened = _Opened(os.getpid(), environment(), s3, threads, NearReads(s3))
             self._opened = opened
         return opened
 
@@ -325,7 +328,7 @@ class Client:
         while part.items and not call.ended.is_set():
             asked, arrived = part._replace(items=part.items[:most]), 0
             try:
-                with closing(self._read(asked)) as bodies:
+                with closing(self._open().near.read(asked, self._read)) as bodies:
                     for body in bodies:
                         if isinstance(body, Missing):
                             call.check(asked.items[arrived], body)
@@ -342,9 +345,10 @@ class Client:
             # its status.
             most = 8 * most if arrived else 1
 
-    def _read(self, part: Part) -> Generator[Body, None, None]:
-        """What one request answers."""
-        answer = self._ask(part.call.bucket, part.items)
+    def _read(self, part: Part, gateway: str | None) -> Generator[Body, None, None]:
+        """What one request answers. It goes to the gateway with this id, if that is in use."""
+        with asking(gateway):
+            answer = self._ask(part.call.bucket, part.items)
         if answer is None:
             yield from self._one_by_one(part)
             return

@@ -13,6 +13,7 @@ Clients with the same endpoints share one balancer in a process. Its threads end
 
 from __future__ import annotations
 
+import math
 import os
 import threading
 import time
@@ -32,6 +33,10 @@ RESOLVED = 30.0
 """Names are resolved again after at most so many seconds."""
 RESOLVED_IN_OUTAGE = 2.0
 """The same while all gateways are down."""
+MET_WITHIN = 0.5
+"""Seconds for which the first near read waits for the ids of the gateways."""
+MET_AGAIN = 30.0
+"""Seconds after which a gateway without an id is probed again, if another one has an id."""
 
 
 class Balancer:
@@ -41,7 +46,7 @@ class Balancer:
         self,
         origins: Sequence[str],
         resolve: Callable[[str], list[Target]],
-        probe: Callable[[Target], Health],
+        probe: Callable[[Target], tuple[Health, str | None]],
     ) -> None:
         self._origins = origins
         self._resolve = resolve
@@ -59,8 +64,14 @@ class Balancer:
     def has_living(self) -> bool:
         return not all(gateway.is_down for gateway in self._gateways)
 
-    def lease(self) -> Lease | None:
-        """A place at the best gateway with the fewest open requests, if there is a choice."""
+    @property
+    def has_heard(self) -> bool:
+        return any(gateway.nearness.heard > -math.inf for gateway in self._gateways)
+
+    def lease(self, near: str | None = None) -> Lease | None:
+        """A place at the gateway with this id, or else at the best one with the fewest open
+        requests, if there is a choice.
+        """
         now = time.monotonic()
         if not self._has_choice and now < self._resolve_at:
             return None
@@ -69,7 +80,10 @@ class Balancer:
             if not self._has_choice:
                 return None
             load = Counter(lease.gateway for lease in self._open_leases())
-            best = min(self._gateways, key=lambda each: (each.rank(now), load[each], each.turn))
+            named = [each for each in self._gateways if near and each.near_id(now) == near]
+            best = min(
+                named or self._gateways, key=lambda each: (each.rank(now), load[each], each.turn)
+            )
             best.turn = next(self._turns)
             lease = Lease(best)
             self._leases.add(lease)
@@ -77,12 +91,44 @@ class Balancer:
             self._is_watching = self._is_watching or _start(self._watch)
         return lease
 
+    def near_ids(self) -> list[str]:
+        """Of the gateways that near reads may ask now, in order. Until a response has had an id,
+        no gateway is probed for this.
+        """
+        gateways = self._gateways
+        if any(each.nearness.has_id for each in gateways):
+            self._meet([each for each in gateways if not each.nearness.has_id])
+        now = time.monotonic()
+        return sorted({found for each in gateways if (found := each.near_id(now))})
+
+    def note_pace(self, near: str, size: int, seconds: float) -> None:
+        """A near response of the gateway with this id has ended."""
+        now, gateways = time.monotonic(), self._gateways
+        for own in (each for each in gateways if each.near_id(now) == near):
+            paces = (each.nearness.pace(now) for each in gateways if each is not own)
+            own.nearness.note_response(now, size, seconds, [pace for pace in paces if pace])
+
+    def _meet(self, gateways: list[Gateway]) -> None:
+        """Probes those that were not heard lately. Waits only for the first probe of each."""
+        now = time.monotonic()
+        due = [each for each in gateways if now > max(each.nearness.heard, each.probed) + MET_AGAIN]
+        if not due:
+            return
+        new = [each for each in due if max(each.nearness.heard, each.probed) == -math.inf]
+        with self._lock:
+            for gateway in due:
+                self._start_probe(gateway)
+        while any(each.is_being_probed for each in new) and time.monotonic() < now + MET_WITHIN:
+            time.sleep(0.001)
+
     def _start_afresh(self) -> None:
         """A forked process keeps what is known about the gateways. It has none of the threads, and
         must not touch the sockets of its parent.
         """
         self._lock = threading.Lock()
-        self._gateways = [Gateway(each.target, each.health) for each in self._gateways]
+        self._gateways = [
+            Gateway(each.target, each.health, each.nearness) for each in self._gateways
+        ]
         self._leases: WeakSet[Lease] = WeakSet()
         """Weak, because a caller may drop a response without closing it."""
         self._turns = count(1)
@@ -160,8 +206,10 @@ class Balancer:
     def _start_probe(self, gateway: Gateway) -> None:
         def probe() -> None:
             began = time.monotonic()
-            health = self._probe(gateway.target)
+            health, told = self._probe(gateway.target)
             with self._lock:
+                if health is Health.READY:
+                    gateway.nearness.note_id(time.monotonic(), told)
                 gateway.note_probe(began, time.monotonic(), health)
 
         gateway.is_being_probed = gateway.is_being_probed or _start(probe)

@@ -25,6 +25,7 @@ from urllib3 import PoolManager, exceptions
 from strongroom.gateways.endpoints import Target
 from strongroom.gateways.gateway import Gateway, Health
 from strongroom.gateways.lease import Lease, current, health_of
+from strongroom.gateways.nearness import HEADER
 
 PROBE_TIMEOUT = 2.0
 """Seconds for each step of a probe. TCP repeats a lost first packet after one second."""
@@ -86,9 +87,9 @@ class Prober(NamedTuple):
         settings = tuple(proxies.settings.items())
         return cls(session._verify, certificate, proxies.proxy_url_for(url), settings)
 
-    def probe(self, target: Target) -> Health:
+    def probe(self, target: Target) -> tuple[Health, str | None]:
         """Sends an unsigned `OPTIONS /` on a new connection. A gateway answers it from memory, and
-        the audit does not record it. The status does not matter.
+        the audit does not record it. The status does not matter. Also returns its id in hints.
         """
         request = AWSRequest("OPTIONS", f"{target.origin}/", stream_output=True).prepare()
         plain = URLLib3Session(
@@ -104,11 +105,11 @@ class Prober(NamedTuple):
             response = session.send(request)
             response.raw.close()
         except BotoCoreError as error:
-            return Health.SILENT if _is_silence(error) else Health.CLOSED
+            return Health.SILENT if _is_silence(error) else Health.CLOSED, None
         finally:
             current.reset(token)
             session.close()
-        return health_of(response)
+        return health_of(response), response.headers.get(HEADER)
 
 
 def _is_silence(error: BaseException | None) -> bool:

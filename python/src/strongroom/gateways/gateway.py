@@ -8,6 +8,7 @@ import random
 from enum import Enum
 
 from strongroom.gateways.endpoints import Target
+from strongroom.gateways.nearness import Nearness
 
 FIRST_PAUSE = 1.0
 LONGEST_PAUSE = 10.0
@@ -31,9 +32,12 @@ class Health(Enum):
 
 
 class Gateway:
-    def __init__(self, target: Target, health: Health = Health.READY) -> None:
+    def __init__(
+        self, target: Target, health: Health = Health.READY, nearness: Nearness | None = None
+    ) -> None:
         self.target = target
         self.health = health
+        self.nearness = nearness or Nearness()
         self.turn = chance.random()
         """Of equal gateways, the one with the lowest turn is next. Each process has its own order,
         so the ranks of a job do not all begin at one gateway."""
@@ -57,8 +61,13 @@ class Gateway:
         """Requests go to the gateways of the lowest rank, even if all are down."""
         if self.is_down:
             return (True,)
-        is_doubted = self.is_being_probed or now < self._avoided_until
+        is_doubted = self.is_being_probed or now < self._avoided_until or self.nearness.is_slow(now)
         return False, self.target.is_spare, self.health is Health.DRAINING, is_doubted
+
+    def near_id(self, now: float) -> str | None:
+        """None while near reads should not ask it."""
+        is_usable = self.health is Health.READY and now >= self._avoided_until
+        return self.nearness.id(now) if is_usable and not self.target.is_spare else None
 
     def note_response(self, now: float, health: Health, *, is_error: bool) -> None:
         """A response also closes its connection after some refusals. The probe that follows tells

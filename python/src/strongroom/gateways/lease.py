@@ -20,6 +20,7 @@ from botocore.exceptions import ConnectionError as NoConnectionError
 from urllib3.util import wait_for_read
 
 from strongroom.gateways.gateway import Gateway, Health
+from strongroom.gateways.nearness import HEADER
 
 CONNECTION_ERRORS = (NoConnectionError, ConnectionClosedError, ReadTimeoutError)
 COUNTERS = struct.Struct("120xQQ")
@@ -59,6 +60,7 @@ class Lease:
         self._is_read = is_read
         is_error = response.status_code >= 500 and response.status_code != 501
         self.gateway.note_response(time.monotonic(), health_of(response), is_error=is_error)
+        self.gateway.nearness.note_id(time.monotonic(), response.headers.get(HEADER))
 
     def note_error(self, error: BaseException) -> None:
         """Ends the lease. If it was cut, raises that cause in place of the broken connection."""

@@ -5,6 +5,9 @@ The client itself knows only the first endpoint, so presigned URLs name that one
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -15,6 +18,25 @@ from strongroom.gateways.lease import CONNECTION_ERRORS, current
 
 LEASE = "strongroom_lease"
 """In the context of a request: the balancer and the lease of its latest attempt."""
+
+_near: ContextVar[str | None] = ContextVar("strongroom_near", default=None)
+
+
+@contextmanager
+def asking(near: str | None) -> Iterator[None]:
+    """Requests of this thread go to the gateway with this id, unless it was left."""
+    token = _near.set(near)
+    try:
+        yield
+    finally:
+        _near.reset(token)
+
+
+def balancer_of(client: Any) -> Balancer | None:
+    """None unless the client has several gateways."""
+    router: Router | None = vars(client._endpoint).get("strongroom_router")
+    balancer = router and router.balancer(urlsplit(client.meta.endpoint_url).netloc)
+    return balancer if isinstance(balancer, Balancer) and len(balancer) > 1 else None
 
 
 def may_have_several(endpoints: list[str]) -> bool:
@@ -27,6 +49,7 @@ def spread(client: Any, endpoints: list[str]) -> Any:
     if may_have_several(endpoints):
         router, endpoint = Router(client, endpoints), client._endpoint
         endpoint.http_session = GatewaySession(endpoint.http_session)
+        endpoint.strongroom_router = router
         # Not the event `needs-retry`: at its limit, the mode `legacy` raises past other handlers.
         usual = endpoint._needs_retry
         endpoint._needs_retry = lambda *attempt: router.moves(*attempt) or usual(*attempt)
@@ -74,7 +97,7 @@ class Router:
             not lease.has_connected
             or self._service == "sts"
             or request_dict["method"] in ("GET", "HEAD")
-            or operation.name == "BatchGetObjects"
+            or operation.name in ("BatchGetObjects", "GetNearGateways")
         )
         # The gateway may have made the change. Whoever limits the attempts may want no second one.
         is_allowed = self._most_attempts is None or attempts < self._most_attempts
@@ -83,7 +106,7 @@ class Router:
     def _choose(self, request: Any, **_: Any) -> None:
         host = request.url.split("/", 3)[2]
         balancer = self.balancer(host)
-        lease = None if balancer is None else balancer.lease()
+        lease = None if balancer is None else balancer.lease(_near.get())
         request.context[LEASE] = balancer, lease
         if lease:
             rest = request.url[len(f"{self._scheme}://{host}") :]
