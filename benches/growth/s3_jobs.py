@@ -33,6 +33,7 @@ def reads(c: Cluster, _: int) -> None:
         c.s3(f"GetObjectAttributes{case}", f"GET /{bucket}/{key}?attributes", headers=wanted)
         items = "\n".join(json.dumps({"key": key}) for key in DAILY)
         c.s3(f"BatchGetObjects{case}", f"POST /{bucket}?batch", items)
+        c.s3(f"GetNearGateways{case}", f"POST /{bucket}?near", items)
         c.s3(f"HeadBucket{case}", f"HEAD /{bucket}")
         c.s3(f"ListObjects{case}", f"GET /{bucket}?max-keys=50")
         c.s3(f"ListObjectsV2{case}", f"GET /{bucket}?list-type=2&max-keys=50")

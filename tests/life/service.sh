@@ -14,10 +14,12 @@ start | restart)
     # Packet filters tell a gateway by its group.
     grouped="setpriv --regid 9443 --clear-groups"
     [ "$3" = gateway ] && $grouped true 2>/dev/null || grouped=
+    # In a user namespace it cannot use the local sockets of storage servers, as on a host of its own.
+    [ -f "$2/$3.apart" ] && apart="unshare --user" || apart=
     # After each start, a gateway reads with another provider what the last one has encrypted.
     echo >>"$2/$3.starts"
     STRONGROOM_CRYPTO_PROVIDER=$(echo ring aes-gcm aws-lc | cut -d' ' -f$(($(wc -l <"$2/$3.starts") % 3 + 1))) \
-        $grouped "$LIFE_PROGRAM" "$3" --config "$2/$3/$3.toml" </dev/null >>"$2/$3.log" 2>&1 &
+        $grouped $apart "$LIFE_PROGRAM" "$3" --config "$2/$3/$3.toml" </dev/null >>"$2/$3.log" 2>&1 &
     echo $! >"$pid"
     ;;
 *) rm -f "$pid" ;;

@@ -51,6 +51,7 @@ pub struct Joined {
     disks: usize,
     /// Further lines of each gateway's configuration.
     gateway_keys: Vec<String>,
+    gateways_beside_disks: bool,
     without_recovery_key: bool,
 }
 
@@ -185,6 +186,7 @@ impl Joined {
             logs: Vec::new(),
             disks: 1,
             gateway_keys: Vec::new(),
+            gateways_beside_disks: false,
             without_recovery_key: false,
         })
     }
@@ -368,7 +370,7 @@ impl Joined {
     }
 
     fn join_gateway(&mut self) -> Result<()> {
-        let machine = self.data_machine(self.storage.len());
+        let machine = self.gateway_machine(0);
         self.gateway = self.gateway_at(machine, "gateway", &self.token("gateway")?)?;
         self.find_gateway()?;
         self.command(&["user", "add", "steward"])?;

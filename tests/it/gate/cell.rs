@@ -90,7 +90,7 @@ impl Cell {
 
     pub(super) fn is_refused(&self) -> bool {
         let (status, code) = self.closing.refusal();
-        let is_batch = self.way.operation == "BatchGetObjects";
+        let is_batch = ["BatchGetObjects", "GetNearGateways"].contains(&self.way.operation);
         let is_missing =
             |found: &str| ["NoSuchBucket", "NoSuchKey", "NoSuchVersion"].contains(&found);
         let fits = |found: &String| match self.closing {

@@ -28,6 +28,7 @@ pub(super) const READS: &[Way] = &[
     way("GetObject",               "L....N..", "GET /{b}-fork/shut/a").shows(CONTENT),
     batch(                         "LAPTGN..", r#"{"key":"shut/a"}"#).of(&["{b}/shut/a"]),
     batch(                         "LAPTGN..", r#"{"key":"shut/a","version":"{id-a}"}"#).of(&["{b}/shut/a"]),
+    batch(                         "LAPTGN..", r#"{"key":"shut/a","ranges":[[0,9],[512,99]]}"#).of(&["{b}/shut/a"]),
     batch(                         "LAPTGN..", r#"{"key":"shut/a","member":"sample"}"#).of(&["{b}/shut/a"]),
     batch(                         "LAPTGN..", r#"{"key":"shut/a","bucket":"{b}--v1"}"#).of(&["{b}--v1/shut/a"]),
     way("BatchGetObjects",         "LAPTGN..", "POST /{b}-out?batch&missing=mark").body(THREE_ITEMS).shows(CONTENT)
@@ -37,6 +38,7 @@ pub(super) const READS: &[Way] = &[
     way("HeadObject",              "LAPTG...", "HEAD /{b}/shut/a"),
     way("HeadObject",              "LAPTG...", "HEAD /{b}/shut/a?versionId={id-a}"),
     way("HeadObject",              "LAPTG...", "HEAD /{b}--v1/shut/a"),
+    way("GetNearGateways",         "LAPTG...", "POST /{b}?near").body(r#"{"key":"shut/a"}"#).shows("pin").of(&["{b}/shut/a"]),
     way("GetObjectAttributes",     "LAPTG...", "GET /{b}/shut/a?attributes").header("x-amz-object-attributes", "ETag"),
     way("GetObjectTagging",        "LAPT....", "GET /{b}/shut/a?tagging"),
     way("GetObjectTagging",        "LAPT....", "GET /{b}--v1/shut/a?tagging"),

@@ -27,6 +27,7 @@ mod linear;
 mod lost;
 pub(crate) mod metadata;
 mod moves;
+mod near;
 mod production;
 mod providers;
 mod removal;

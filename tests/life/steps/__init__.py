@@ -22,6 +22,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     media,
     mirrors,
     mounting,
+    near,
     objects,
     protection,
     replication,
@@ -94,6 +95,7 @@ KINDS = {
     "layouts": Kind(0, ("servers", "restarts"), every=17, parts=("racks", "space")),
     "protection": Kind(0, ("access", "labels", "keys", "import", "directories"), every=14),
     "takedowns": Kind(0, ("erasure", "replicas", "servers"), every=23),
+    "near": Kind(0, ("servers", "restarts", "disks", "drains", "recoding"), every=29),
 }
 # These are taken at the end of a life, in this order, for as long as one can be.
 ENDING = (

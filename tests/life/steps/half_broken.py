@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 
 from ..findings import Promise
 from ..life import Life
+from ..s3 import NO_ANSWER
 from ..site import shell, until
 from .faults import break_, must_tolerate, servers
 from .table import step
@@ -75,7 +76,14 @@ def starve(life: Life, name: str, server: str) -> None:
 @step("servers", 2, lambda life: [(*it, loss) for it in listeners(life) for loss in LOSSES])
 def lose(life: Life, name: str, server: str, loss: str) -> None:
     """Its port loses frames in both directions."""
-    match = LOSSES[loss]
+    match, site = LOSSES[loss], life.sites[name]
+    apart = site.folder / "node1/gateway.apart"
+    if server.endswith("storage") and not apart.exists():
+        # A local socket loses nothing.
+        apart.touch()
+        if life.probe(name, 0).status != NO_ANSWER:
+            site.service("restart", "node1/gateway")
+            until(lambda: life.probe(name, 0).status != NO_ANSWER)
     break_half(
         life, name, server, f"loses {loss}", lambda: dropping(life, name, server, "input", match)
     )

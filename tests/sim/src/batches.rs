@@ -1,4 +1,5 @@
-//! What gateways do for batches: they look several keys up in one call, and read short ones together.
+//! What gateways do for batches: they look several keys up in one call, cut them as a reader's hints say, and read
+//! short ones together.
 
 use crate::content::Content;
 use crate::invariant::Event;
@@ -6,7 +7,7 @@ use crate::judge::Did;
 use crate::load::{KEYS, Worker, name};
 use bytes::Bytes;
 use client::{GetError, LocatedRange, WantedRange};
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
 use messages::metadata::LookupRange;
 
 /// Longer objects are streamed.
@@ -20,6 +21,7 @@ impl Worker {
             .collect();
         let wanted = (0..KEYS).map(|key| WantedRange {
             with_fillers: false,
+            purpose: Default::default(),
             bucket: (&self.bucket).into(),
             key: name(key),
             version: None,
@@ -27,8 +29,12 @@ impl Worker {
         });
         let wanted: Vec<_> = wanted.collect();
         let located = self.client.locate(&wanted).await;
-        let short = located.iter().flatten();
-        let short: Vec<&LocatedRange> = short.filter(|one| one.is_small(MAX_TOGETHER)).collect();
+        let pieces = located
+            .iter()
+            .flatten()
+            .filter(|one| one.is_small(MAX_TOGETHER));
+        let pieces: Vec<LocatedRange> = pieces.flat_map(as_wrong_hints_cut).collect();
+        let short: Vec<&LocatedRange> = pieces.iter().collect();
         let mut together = self.read_together(&short).await.map(Vec::into_iter);
         for (begun, located) in begun.into_iter().zip(located) {
             let did = match located {
@@ -38,10 +44,17 @@ impl Worker {
                 Err(_) => None,
                 Ok(located) => {
                     let content = Content::of_etag(&located.etag);
+                    let cut = as_wrong_hints_cut(&located);
                     let pieces = match &mut together {
-                        Ok(read) if located.is_small(MAX_TOGETHER) => read.next(),
+                        Ok(read) if located.is_small(MAX_TOGETHER) => {
+                            Some(read.take(cut.len()).flatten().collect())
+                        }
                         Err(_) if located.is_small(MAX_TOGETHER) => None,
-                        _ => self.client.stream_range(located).try_collect().await.ok(),
+                        _ => {
+                            let bodies =
+                                stream::iter(cut).flat_map(|it| self.client.stream_range(it));
+                            bodies.try_collect::<Vec<_>>().await.ok()
+                        }
                     };
                     pieces.map(|pieces| self.judge_bytes(content, &pieces))
                 }
@@ -64,4 +77,13 @@ impl Worker {
         }
         Did::Found(Some(content.number))
     }
+}
+
+/// Pieces whose ends have nothing to do with segments and shards. An empty object has none.
+fn as_wrong_hints_cut(whole: &LocatedRange) -> Vec<LocatedRange> {
+    let length = whole.length();
+    let ends = [0, length / 7, length / 7 + length / 3, length];
+    let ranges = ends.windows(2).map(|it| it[0]..it[1]);
+    let piece = |range| whole.piece(&range, false).expect("it begins in the object");
+    ranges.filter(|it| !it.is_empty()).map(piece).collect()
 }

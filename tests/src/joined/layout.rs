@@ -19,6 +19,8 @@ pub struct Layout {
     /// Number of gateways that get a machine of their own. If there are any, each storage server gets one, too: the
     /// storage servers have the first machines, the gateways the next. The metadata servers stay on this machine.
     pub gateways_apart: usize,
+    /// Each of those gateways runs on the machine of a storage server instead, in the same order.
+    pub gateways_beside_disks: bool,
     /// Further lines of the metadata servers' configurations.
     pub metadata_keys: &'static [&'static str],
     /// Further lines of the gateways' configurations.
@@ -35,9 +37,14 @@ impl Joined {
         let mut cluster = Self::begin(program, name, machines)?;
         cluster.disks = SHARDS.div_ceil(layout.storage);
         cluster.gateway_keys = layout.gateway_keys;
+        cluster.gateways_beside_disks = layout.gateways_beside_disks;
         if layout.gateways_apart > 0 {
             let wires = cluster.wires.insert(Wires::new(name)?);
-            for _ in 0..layout.storage + layout.gateways_apart {
+            let further = match layout.gateways_beside_disks {
+                true => 0,
+                false => layout.gateways_apart,
+            };
+            for _ in 0..layout.storage + further {
                 wires.add()?;
             }
         }
@@ -46,7 +53,7 @@ impl Joined {
 
     /// Starts a further gateway of the layout. The first gateway has the index 0.
     pub fn gateway_apart(&self, index: usize) -> Result<Server> {
-        let machine = self.data_machine(self.storage.len() + index);
+        let machine = self.gateway_machine(index);
         self.gateway_at(
             machine,
             &format!("gateway-{index}"),
@@ -92,6 +99,13 @@ impl Joined {
     /// This machine, if storage servers and gateways have machines of their own.
     pub(super) fn data_machine(&self, machine: usize) -> Option<usize> {
         (self.wires.is_some() && !self.machines.apart).then_some(machine)
+    }
+
+    pub(super) fn gateway_machine(&self, index: usize) -> Option<usize> {
+        match self.gateways_beside_disks {
+            true => self.data_machine(index),
+            false => self.data_machine(self.storage.len() + index),
+        }
     }
 
     pub(super) fn host(&self, machine: Option<usize>) -> Ipv4Addr {
