@@ -33,11 +33,13 @@ pub(super) struct Network {
     pub(super) fault: Option<Fault>,
     /// Whether gateways have their default read cache, or none.
     pub(super) read_cache: bool,
+    /// Each gateway shares the machine and the link of a storage server, and serves https.
+    pub(super) is_hall: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// The last storage server is killed.
+    /// The last storage server is killed, and in a hall its gateway too.
     Lost,
     /// Its wire is pulled, so its connections hang.
     Silent,
@@ -66,6 +68,18 @@ pub(super) enum Load {
     Storms([Storm; 2]),
     /// A few uploads, alone and beside a storm of readers.
     Checkpoint,
+    Hall(HallLoad),
+}
+
+/// Processes that are given all gateways of a hall.
+#[derive(Clone, Copy)]
+pub(super) struct HallLoad {
+    /// What they read, and how. `benches/links/hall.py` explains it.
+    pub(super) job: &'static str,
+    pub(super) readers: u64,
+    pub(super) beside_minio: bool,
+    /// Whether they should fill the links.
+    pub(super) has_goals: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -89,6 +103,7 @@ const SIX: Network = Network {
     gateway_rate: None,
     fault: None,
     read_cache: false,
+    is_hall: false,
 };
 
 /// All cases. Neighbours can often use the same cluster.
@@ -222,7 +237,60 @@ pub(super) fn all() -> Vec<Case> {
             );
         }
     }
+    cases.extend(halls());
     cases
+}
+
+fn halls() -> impl Iterator<Item = Case> {
+    let lost = Some(Fault::Lost);
+    let rows = [
+        (6, "large", "large objects", "large", 24, None),
+        (
+            6,
+            "members",
+            "shuffled members of tar shards",
+            "members",
+            24,
+            None,
+        ),
+        (6, "mount", "large files of a mount", "mount", 24, None),
+        (6, "checkpoint", "a checkpoint", "checkpoint", 24, None),
+        (12, "large", "large objects", "large", 24, None),
+        (
+            12,
+            "members",
+            "shuffled members of tar shards",
+            "members",
+            24,
+            None,
+        ),
+        (12, "mount", "large files of a mount", "mount", 24, None),
+        (6, "get", "large objects by plain GETs", "get", 24, None),
+        (6, "small", "objects of 100 KB", "small", 24, None),
+        (6, "lone", "large objects, one reader", "large", 1, None),
+        (6, "lost", "large objects, one host dead", "large", 24, lost),
+        (6, "same", "100 readers of one object", "same", HOSTS, None),
+    ];
+    rows.into_iter()
+        .map(|(hosts, name, title, job, readers, fault)| Case {
+            name: format!("hall-{hosts}-{name}"),
+            title: format!("{hosts} hosts: {title}"),
+            network: Network {
+                storage: hosts,
+                gateways: hosts,
+                storage_rate: Some(300 / hosts as u64),
+                gateway_rate: None,
+                fault,
+                read_cache: true,
+                is_hall: true,
+            },
+            load: Load::Hall(HallLoad {
+                job,
+                readers,
+                beside_minio: name == "large",
+                has_goals: ["large", "members", "mount", "checkpoint"].contains(&name),
+            }),
+        })
 }
 
 impl Direction {
@@ -235,8 +303,12 @@ impl Direction {
 }
 
 impl Network {
+    /// Those that have nothing but a gateway.
     pub(super) fn gateway_machines(self) -> Range<usize> {
-        self.storage..self.storage + self.gateways
+        match self.is_hall {
+            true => self.storage..self.storage,
+            false => self.storage..self.storage + self.gateways,
+        }
     }
 
     /// Whether the gateways' links together carry less than those of the storage servers.

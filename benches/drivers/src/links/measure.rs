@@ -2,13 +2,14 @@
 
 use super::Options;
 use super::cases::{
-    Case, Direction, HOSTS, LARGE, Load, Network, Reader, SHARD, SMALL, STORM, Storm,
+    Case, Direction, HOSTS, HallLoad, LARGE, Load, Network, Reader, SHARD, SMALL, STORM, Storm,
 };
+use super::hall::Readers;
 use super::reader;
 use super::site::Site;
 use super::window::{Counters, Sender, Streams, Work};
 use crate::programs::Programs;
-use crate::servers::{STRONGROOM, Server};
+use crate::servers::{STRONGROOM, Server, minio};
 use anyhow::{Context, Result, ensure};
 use bench_report::Sample;
 use std::fs;
@@ -82,6 +83,7 @@ impl<'a> Bench<'a> {
             Load::Modest(direction) => trial.modest(direction)?,
             Load::Storms(storms) => trial.storms(storms)?,
             Load::Checkpoint => trial.checkpoint()?,
+            Load::Hall(load) => trial.hall(load)?,
         };
         if let Some(logs) = &self.options.logs {
             site.keep_metrics(&logs.join(format!("{}.metrics", case.name)))?;
@@ -172,6 +174,38 @@ impl Trial<'_> {
             ..Sample::default()
         };
         Ok(vec![(STRONGROOM, sample), (TCP, tcp)])
+    }
+
+    fn hall(&mut self, load: HallLoad) -> Result<Parties> {
+        let (network, programs) = (self.site.network(), self.programs);
+        let mbit = self.mbit * network.storage_rate.unwrap_or(100) / 100 * network.storage as u64;
+        self.site.store(reader::USER, 0, 0)?;
+        let readers = Readers {
+            load,
+            endpoints: &self.site.secure_endpoints(reader::USER)?,
+            program: &programs.strongroom,
+            window: self.window,
+            bytes_a_second: mbit * 125_000,
+        };
+        readers.store()?;
+        self.site.limit(self.mbit)?;
+        let tcp = self.plain_tcp(Direction::Get)?;
+        let own = readers.measure(self.site, &self.site.processes())?;
+        let mut parties = vec![(STRONGROOM, own), (TCP, tcp)];
+        if load.beside_minio {
+            let (wires, folder) = (self.site.wires(), self.site.folder("minio"));
+            (0..network.storage).try_for_each(|host| wires.limit(host, None))?;
+            let servers = minio::start_on(wires, network.storage, &folder, &programs.load)?;
+            let readers = Readers {
+                endpoints: &servers,
+                ..readers
+            };
+            readers.store()?;
+            self.site.limit(self.mbit)?;
+            let processes = Vec::from_iter(servers.iter().flat_map(Server::processes));
+            parties.push((minio::NAME, readers.measure(self.site, &processes)?));
+        }
+        Ok(parties)
     }
 
     fn same_object(&mut self) -> Result<Parties> {

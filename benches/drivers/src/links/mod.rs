@@ -10,6 +10,7 @@
 //! window.rs    runs streams, and measures them while they are steady
 //! measure.rs   the measurements of each kind of case
 //! reader.rs    one command or Python client that is given all gateways
+//! hall.rs      readers of hosts that each have a storage server and a gateway
 //! results.rs   tables, goals and the chart
 //! ```
 //!
@@ -17,6 +18,7 @@
 //! kernel removes all links when its processes have ended, however they end.
 
 mod cases;
+mod hall;
 mod measure;
 mod reader;
 pub(super) mod results;
@@ -25,6 +27,7 @@ mod window;
 
 use crate::programs::Given;
 use crate::s3::begins;
+use crate::servers::minio;
 use anyhow::{Context, Result, ensure};
 use bench_report::{Run, goal, print};
 use cases::{Case, Load, Reader};
@@ -34,6 +37,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs};
 use strongroom_tests::place;
+use xtask_tools::debian;
+use xtask_tools::workspace::Workspace;
 
 /// Set once the command runs in its own namespaces.
 const INSIDE: &str = "STRONGROOM_BENCH_INSIDE";
@@ -82,10 +87,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     if env::var_os(INSIDE).is_none() {
         options.programs.build()?;
-        let needs_python = |case: &Case| matches!(case.load, Load::OneClient(Reader::Python));
+        let needs_python =
+            |case: &Case| matches!(case.load, Load::OneClient(Reader::Python) | Load::Hall(_));
         if cases.iter().any(needs_python) {
             // No package can be installed in the namespace.
             reader::python()?;
+        }
+        if cases.iter().any(|case| case.network.is_hall) {
+            minio::install(&Workspace::read()?)?;
+            debian::program("fusermount3", &["fuse3"])?;
         }
         let mut unshare = Command::new("unshare");
         unshare.args(["--net", "--mount", "sh", "-c", PREPARE, "sh"]);

@@ -2,7 +2,7 @@
 
 use super::cases::{self, Case, Fault, Load, SHARD};
 use super::measure::{ALONE, BESIDE, BESIDE_TCP, STORMS, TCP};
-use crate::servers::STRONGROOM;
+use crate::servers::{STRONGROOM, minio};
 use anyhow::Result;
 use bench_report::chart::{self, Group};
 use bench_report::goal::Bound::{AtLeast, AtMost};
@@ -19,6 +19,15 @@ const LINKS: [&str; 7] = [
     "failed",
     "cores busy",
 ];
+const HALLS: [&str; 7] = [
+    "",
+    "store",
+    "MB/s",
+    "share of the links",
+    "sent for each byte",
+    "servers, s/GB",
+    "first byte, ms",
+];
 const USERS: [&str; 7] = [
     "",
     "who",
@@ -29,7 +38,7 @@ const USERS: [&str; 7] = [
     "cores busy",
 ];
 
-/// The table of the links, and that of the users.
+/// The tables of the halls, of the links, and of the users.
 pub(crate) fn tables(run: &Run) -> String {
     tables_of(run, &cases::all())
 }
@@ -37,15 +46,36 @@ pub(crate) fn tables(run: &Run) -> String {
 /// The same with only these cases.
 pub(super) fn tables_of(run: &Run, cases: &[Case]) -> String {
     let (mut links, mut users) = (Table::new(&LINKS), Table::new(&USERS));
+    let mut halls = Table::new(&HALLS);
     for case in cases {
         match case.load {
+            Load::Hall(_) => add_hall_rows(&mut halls, run, case),
             Load::Streams(..) | Load::OneClient(_) | Load::SameObject => {
                 add_rows(&mut links, run, case)
             }
             _ => add_rows(&mut users, run, case),
         }
     }
-    Table::join(&[links, users])
+    Table::join(&[halls, links, users])
+}
+
+fn add_hall_rows(table: &mut Table, run: &Run, case: &Case) {
+    let name = case.name.as_str();
+    for party in [STRONGROOM, minio::NAME] {
+        if run.samples(name, party).is_empty() {
+            continue;
+        }
+        let figure = |of: fn(&Sample) -> Option<f64>| run.figure(name, party, of);
+        let figures = [
+            (figure(|it| Some(it.throughput() * 1e3)), 1),
+            (party_beside_tcp(run, name, party, share), 2),
+            (party_beside_tcp(run, name, party, sent), 2),
+            (figure(Sample::cpu_a_gb), 2),
+            (figure(|it| (it.first > 0.0).then_some(it.first)), 0),
+        ];
+        let cells = figures.map(|(figure, digits)| cell(figure.map(|it| it.median), digits));
+        table.row(&case.title, [party.to_owned()].into_iter().chain(cells));
+    }
 }
 
 /// Adds the rows of a case: medians, and the sum of the failures.
@@ -129,6 +159,16 @@ pub(crate) fn goals(run: &Run) -> Vec<Goal> {
                 }
             }
             Load::OneClient(_) => goal("share of the links", AtLeast(0.9), median(share)),
+            Load::Hall(load) if load.has_goals => {
+                goal("share of the links", AtLeast(0.85), median(share));
+                goal("sent for each byte", AtMost(1.1), median(sent));
+                if load.beside_minio {
+                    let cpu = |party| run.figure(name, party, Sample::cpu_a_gb);
+                    let cheaper = ratio(cpu(minio::NAME), cpu(STRONGROOM));
+                    goal("processor time, MinIO ÷ ours", AtLeast(2.2), cheaper);
+                }
+            }
+            Load::Hall(_) => {}
             Load::SameObject => goal("reads of it", AtMost(1.05), median(reads)),
             Load::Modest(_) => {
                 let most = if case.network.storage_rate.is_some() {
@@ -163,7 +203,12 @@ pub(crate) fn goals(run: &Run) -> Vec<Goal> {
 
 pub(crate) fn chart(run: &Run) -> Result<String> {
     let cases = cases::all().into_iter();
-    let streams = cases.filter(|case| matches!(case.load, Load::Streams(..) | Load::OneClient(_)));
+    let streams = cases.filter(|case| {
+        matches!(
+            case.load,
+            Load::Streams(..) | Load::OneClient(_) | Load::Hall(_)
+        )
+    });
     let groups = streams.filter_map(|case| {
         let [share, sent] = [share, sent].map(|of| beside_tcp(run, &case.name, of));
         Some(Group {
@@ -186,10 +231,11 @@ pub(crate) fn chart(run: &Run) -> Result<String> {
 type Quantity = fn(&Sample, &Sample) -> f64;
 
 fn beside_tcp(run: &Run, case: &str, of: Quantity) -> Option<Figure> {
-    let pairs = run
-        .samples(case, STRONGROOM)
-        .iter()
-        .zip(run.samples(case, TCP));
+    party_beside_tcp(run, case, STRONGROOM, of)
+}
+
+fn party_beside_tcp(run: &Run, case: &str, party: &str, of: Quantity) -> Option<Figure> {
+    let pairs = run.samples(case, party).iter().zip(run.samples(case, TCP));
     Figure::of(pairs.map(|(own, tcp)| of(own, tcp)))
 }
 

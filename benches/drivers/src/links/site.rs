@@ -51,9 +51,12 @@ impl Site {
         let layout = Layout {
             storage: network.storage,
             gateways_apart: network.gateways,
-            gateway_keys: Vec::from_iter(
-                (!network.read_cache).then(|| "read_cache_mib = 0".into()),
-            ),
+            gateways_beside_disks: network.is_hall,
+            gateway_keys: match (network.is_hall, network.read_cache) {
+                (true, _) => vec!["s3_tls = \"0.0.0.0:0\"".into()],
+                (false, true) => Vec::new(),
+                (false, false) => vec!["read_cache_mib = 0".into()],
+            },
             ..Layout::default()
         };
         let cluster = Joined::start_laid_out(programs.strongroom.clone(), "links", layout)?;
@@ -100,7 +103,9 @@ impl Site {
             None => true,
             Some(fault) => fault == Fault::Delay && network.fault == Some(fault),
         };
-        if servers(self.network) != servers(network) || !is_harmless {
+        // A hall's read caches would keep bytes of the last case.
+        let has_hall = self.network.is_hall || network.is_hall;
+        if servers(self.network) != servers(network) || !is_harmless || has_hall {
             return Ok(false);
         }
         for machine in 0..network.gateway_machines().end {
@@ -148,6 +153,10 @@ impl Site {
         self.limit_gateways(Some(mbit))?;
         let last = network.storage - 1;
         match network.fault {
+            Some(Fault::Lost) if network.is_hall => {
+                self.further_gateways[last - 1].kill()?;
+                self.cluster.storage[last].kill()
+            }
             Some(Fault::Lost) => self.cluster.storage[last].kill(),
             Some(Fault::Silent) => self.wires().pull(last, true),
             Some(Fault::Slow) => {
@@ -220,6 +229,27 @@ impl Site {
         self.endpoint(user, 0)?.give_key(client)?;
         client.env("STRONGROOM_ENDPOINTS", urls.join(","));
         Ok(())
+    }
+
+    /// Each gateway of a hall as a user reaches it over https.
+    pub(super) fn secure_endpoints(&self, user: &str) -> Result<Vec<Server>> {
+        let key = self.users.get(user).context("no such user")?;
+        let (id, secret, ca) = (
+            &key.access_key,
+            &key.secret_key,
+            self.folder("metadata-0/ca.pem"),
+        );
+        let endpoint = |gateway: &roles::Server| {
+            let (host, port) = (
+                gateway.address("s3")?.ip(),
+                gateway.address("s3-tls")?.port(),
+            );
+            Server::peer(&format!(
+                "{user}=https://{host}:{port},{id},{secret},{}",
+                ca.display()
+            ))
+        };
+        self.gateways().map(endpoint).collect()
     }
 
     /// A path inside the cluster's folder.

@@ -137,7 +137,9 @@ impl Counters {
         let (clients, mut unread) = (read("/proc/net/tcp")?, 0);
         for gateway in site.gateways() {
             let port = gateway.address("s3")?.port();
-            let process = gateway.process().context("a gateway has ended")?;
+            let Some(process) = gateway.process() else {
+                continue;
+            };
             let own = read(&format!("/proc/{process}/net/tcp"))?;
             unread += queued(&clients, port)[0] + queued(&own, port)[1];
         }

@@ -8,8 +8,9 @@ use super::{Server, enter};
 use crate::sample;
 use anyhow::{Context, Result};
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use strongroom_tests::wires::Wires;
 use xtask_tools::workspace::Workspace;
 use xtask_tools::{conda, run};
 
@@ -26,7 +27,7 @@ const PORTS: [u16; 3] = [9001, 9002, 9003];
 /// Installs and starts it. `folder` is removed when it ends. With `secure`, the load program that makes its certificate,
 /// it speaks TLS and encrypts each object by SSE-S3.
 pub(crate) fn start(workspace: &Workspace, folder: &Path, secure: Option<&Path>) -> Result<Server> {
-    let environment = conda::environment(workspace.target(), NAME, &PACKAGE)?;
+    let environment = install(workspace)?;
     let script = format!(
         "ip link set lo up && ip addr add {HOST}/32 dev lo && echo ready && exec sleep infinity"
     );
@@ -35,24 +36,7 @@ pub(crate) fn start(workspace: &Workspace, folder: &Path, secure: Option<&Path>)
         .context(
             "MinIO needs a network namespace, which takes root; `--without minio` leaves it out",
         )?;
-    let certificates = folder.join("certificates");
-    fs::create_dir_all(certificates.join("CAs")).context("making its folder")?;
-    if let Some(load) = secure {
-        run::run(
-            Command::new(load)
-                .arg("certificate")
-                .arg(&certificates)
-                .arg(HOST),
-        )?;
-        for (from, to) in [
-            ("cert.pem", "public.crt"),
-            ("cert.pem", "CAs/own.crt"),
-            ("key.pem", "private.key"),
-        ] {
-            fs::copy(certificates.join(from), certificates.join(to))
-                .context("copying its certificate")?;
-        }
-    }
+    let certificates = make_certificates(folder, secure, HOST)?;
     let scheme = if secure.is_some() { "https" } else { "http" };
     let path = folder.display();
     let disks = PORTS.map(|port| {
@@ -62,18 +46,8 @@ pub(crate) fn start(workspace: &Workspace, folder: &Path, secure: Option<&Path>)
     let mut children = Vec::new();
     for port in PORTS {
         let mut command = Command::new(environment.join("bin/minio"));
-        command
-            .args(["server", "--quiet", "--address", &format!("{HOST}:{port}")])
-            .arg("--certs-dir")
-            .arg(&certificates)
-            .args(disks.as_flattened())
-            .env("MINIO_ROOT_USER", KEY)
-            .env("MINIO_ROOT_PASSWORD", SECRET)
-            .env("MINIO_STORAGE_CLASS_STANDARD", "EC:2")
-            // Without it, folders of the disk that has the system are refused.
-            .env("MINIO_CI_CD", "on")
-            .env("MINIO_UPDATE", "off")
-            .env("MINIO_CALLHOME_ENABLE", "off");
+        let address = format!("{HOST}:{port}");
+        configure(&mut command, &address, &certificates, disks.as_flattened());
         command.envs(secure.map(|_| ("MINIO_KMS_SECRET_KEY", ROOT_KEY)));
         let mut there = enter(&namespace, &command);
         there.stdout(log.try_clone()?).stderr(log.try_clone()?);
@@ -93,4 +67,84 @@ pub(crate) fn start(workspace: &Workspace, folder: &Path, secure: Option<&Path>)
         sample::take(load, &server, scheme, 1, &"encryption".into())?;
     }
     Ok(server)
+}
+
+/// Starts it on the first `hosts` machines, with one folder each, TLS and SSE-S3. Returns the server of each machine.
+/// `load` makes the certificate. It must be [installed](install).
+pub(crate) fn start_on(
+    wires: &Wires,
+    hosts: usize,
+    folder: &Path,
+    load: &Path,
+) -> Result<Vec<Server>> {
+    let program = install(&Workspace::read()?)?.join("bin/minio");
+    let names = Vec::from_iter((0..hosts).map(|host| wires.address_of(host).to_string()));
+    let certificates = make_certificates(folder, Some(load), &names.join(","))?;
+    let (path, port) = (folder.display(), PORTS[0]);
+    let disks = names
+        .iter()
+        .map(|it| format!("https://{it}:{port}{path}/disk-{it}"));
+    let disks = Vec::from_iter(disks);
+    let log = File::create(folder.with_extension("log")).context("making its log")?;
+    let start = |(host, name): (usize, &String)| {
+        let mut command = Command::new("ip");
+        command.args(wires.on(host, &program.to_string_lossy(), &[]));
+        configure(
+            &mut command,
+            &format!("{name}:{port}"),
+            &certificates,
+            &disks,
+        );
+        command
+            .env("MINIO_ERASURE_SET_DRIVE_COUNT", "6")
+            .env("MINIO_KMS_SECRET_KEY", ROOT_KEY)
+            .env("MINIO_KMS_AUTO_ENCRYPTION", "on");
+        command.stdout(log.try_clone()?).stderr(log.try_clone()?);
+        let child = Guarded::start(&mut command, (host == hosts - 1).then(|| folder.to_owned()))?;
+        let ca = certificates.join("cert.pem");
+        let peer = format!(
+            "{NAME}=https://{name}:{port},{KEY},{SECRET},{}",
+            ca.display()
+        );
+        Ok(Server::peer(&peer)?.in_namespace(vec![child]))
+    };
+    names.iter().enumerate().map(start).collect()
+}
+
+/// Unless that was done before. Returns its environment.
+pub(crate) fn install(workspace: &Workspace) -> Result<PathBuf> {
+    conda::environment(workspace.target(), NAME, &PACKAGE)
+}
+
+/// Returns their folder, which stays empty without the load program.
+fn make_certificates(folder: &Path, load: Option<&Path>, hosts: &str) -> Result<PathBuf> {
+    let certificates = folder.join("certificates");
+    fs::create_dir_all(certificates.join("CAs")).context("making its folder")?;
+    if let Some(load) = load {
+        let mut make = Command::new(load);
+        run::run(make.arg("certificate").arg(&certificates).arg(hosts))?;
+        for (from, to) in [
+            ("cert.pem", "public.crt"),
+            ("cert.pem", "CAs/own.crt"),
+            ("key.pem", "private.key"),
+        ] {
+            fs::copy(certificates.join(from), certificates.join(to))
+                .context("copying its certificate")?;
+        }
+    }
+    Ok(certificates)
+}
+
+fn configure(command: &mut Command, address: &str, certificates: &Path, disks: &[String]) {
+    command
+        .args(["server", "--quiet", "--address", address, "--certs-dir"])
+        .arg(certificates)
+        .args(disks)
+        .env("MINIO_ROOT_USER", KEY)
+        .env("MINIO_ROOT_PASSWORD", SECRET)
+        .env("MINIO_STORAGE_CLASS_STANDARD", "EC:2")
+        // Without it, folders of the disk that has the system are refused.
+        .env("MINIO_CI_CD", "on")
+        .env("MINIO_UPDATE", "off")
+        .env("MINIO_CALLHOME_ENABLE", "off");
 }

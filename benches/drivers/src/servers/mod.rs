@@ -73,9 +73,9 @@ impl Server {
         let gateway_keys = gateway_keys.iter().chain(&["s3_tls = \"127.0.0.1:0\""]);
         let layout = Layout {
             storage: 3,
-            gateways_apart: 0,
             metadata_keys,
             gateway_keys: gateway_keys.map(|&line| line.into()).collect(),
+            ..Layout::default()
         };
         let folder = format!("bench-processes-{name}");
         let cluster = Joined::start_laid_out(program.to_owned(), &folder, layout)?;
