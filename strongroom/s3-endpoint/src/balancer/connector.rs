@@ -12,6 +12,7 @@ use reqwest::{Certificate, Client, ClientBuilder, Method, NoProxy, Proxy, Respon
 use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, iter};
@@ -47,6 +48,8 @@ pub(super) struct Gateway {
     connector: Connector,
     requests: OnceLock<Client>,
     probes: OnceLock<Client>,
+    /// Bytes of all its responses so far.
+    pub(super) received: AtomicU64,
 }
 
 impl Tunnel {
@@ -90,6 +93,7 @@ impl Connector {
                 None => OnceLock::from(self.plain.clone()),
             },
             probes: OnceLock::new(),
+            received: AtomicU64::new(0),
         }
     }
 }

@@ -33,6 +33,7 @@ use roster::{Choice, LOOKUP_TIMEOUT, Roster, Route};
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
@@ -60,7 +61,6 @@ struct Shared {
 pub struct S3Response {
     response: Response,
     lease: Lease,
-    received: u64,
 }
 
 /// A request was given up. It may have taken effect, or do so when the gateway continues.
@@ -73,8 +73,8 @@ struct Lease {
     balancer: Balancer,
     route: Route,
     gateway: Arc<Gateway>,
-    /// Since when the gateway is asked, if it was chosen by a hint.
-    near_since: Option<Instant>,
+    /// If the gateway was chosen by a hint: when, and how many bytes had come from it until then.
+    near_since: Option<(Instant, u64)>,
 }
 
 /// Whether a request has failed for want of a response: its connection has failed, or its gateway is hung.
@@ -166,11 +166,14 @@ impl Balancer {
 
     /// Waits at most for a lookup and a probe. `None`: all gateways were tried.
     async fn choose(&self, near: Option<GatewayId>, tried: &[Route]) -> Option<Lease> {
-        let lease = |route, near_since| Lease {
-            balancer: self.clone(),
-            route,
-            gateway: self.gateway(route),
-            near_since,
+        let lease = |route, near_since: Option<Instant>| {
+            let gateway = self.gateway(route);
+            Lease {
+                balancer: self.clone(),
+                route,
+                near_since: near_since.map(|it| (it, gateway.received.load(Relaxed))),
+                gateway,
+            }
         };
         loop {
             let news = self.0.has_news.notified();
@@ -245,11 +248,7 @@ impl S3Response {
         });
         let (roster, id) = (&lease.balancer.0.roster, id_of(&response));
         roster.lock().note_id(lease.route, id, Instant::now());
-        Self {
-            response,
-            lease,
-            received: 0,
-        }
+        Self { response, lease }
     }
 
     pub fn status(&self) -> StatusCode {
@@ -264,10 +263,12 @@ impl S3Response {
     pub async fn chunk(&mut self) -> Result<Option<Bytes>> {
         let chunk = self.lease.watch(self.response.chunk()).await?;
         self.lease.note(Event::Moved);
-        self.received += chunk.as_ref().map_or(0, |it| it.len() as u64);
-        if let Some(since) = self.lease.near_since.take_if(|_| chunk.is_none()) {
+        let length = chunk.as_ref().map_or(0, |it| it.len() as u64);
+        let received = self.lease.gateway.received.fetch_add(length, Relaxed);
+        if let Some((since, before)) = self.lease.near_since.take_if(|_| chunk.is_none()) {
             let (roster, now) = (&self.lease.balancer.0.roster, Instant::now());
-            let response = (self.received, now - since);
+            // A gateway is not slow because this process has asked it for much at once.
+            let response = (received - before, now - since);
             roster.lock().note_pace(self.lease.route, response, now);
         }
         Ok(chunk)

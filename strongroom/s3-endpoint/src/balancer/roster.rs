@@ -171,7 +171,7 @@ impl Roster {
         }
     }
 
-    /// A near response had so many bytes, and has taken so long.
+    /// A near response has taken so long, and the gateway has sent so many bytes meanwhile.
     pub(super) fn note_pace(&mut self, route: Route, response: (u64, Duration), now: Instant) {
         let others = self.members.iter().filter(|it| it.route != route);
         let others = others.filter_map(|it| it.nearness.pace(now)).collect();
