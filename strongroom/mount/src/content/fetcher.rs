@@ -23,11 +23,11 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use types::background::essential;
 
 /// For blocks in memory.
-const MEMORY_BYTES: usize = 256 << 20;
+const MEMORY_BYTES: usize = 512 << 20;
 /// Blocks that one thread reads from the cache in a row.
 const CACHE_READ_BLOCKS: usize = 64;
-/// Requests of their own that are under way. Further ones wait.
-const MAX_OWN_REQUESTS: usize = 32;
+/// Batches of their own that are under way. Further ones wait.
+const MAX_OWN_REQUESTS: usize = 64;
 
 pub(super) struct Fetcher {
     pub(super) state: Mutex<State>,

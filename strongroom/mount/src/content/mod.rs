@@ -39,10 +39,11 @@ use trails::{Trails, Window};
 const SMALL_BLOCKS: u64 = 64;
 /// The blocks of one position in a large file. A single read of the kernel should not look like a trail.
 const STEP_BLOCKS: u64 = 4;
-/// 64 MiB for one reader of a large file, and 128 MiB for all.
+/// 64 MiB for one reader of a large file, and 256 MiB for all. A reader waits for the slowest of its near gateways, so
+/// with less, links stand idle.
 const STREAM_WINDOW: Window = Window {
     each: 256,
-    all: 512,
+    all: 1024,
     together: 0,
     credit: 0,
 };
