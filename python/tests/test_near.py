@@ -241,6 +241,17 @@ def test_a_slow_gateway_is_left(hall: Hall) -> None:
     assert (hall.requests[1, "batch"], hall.count("batch")) == (0, 3)
 
 
+def test_a_gateway_is_endured_if_others_are_no_faster_with_its_bytes(hall: Hall) -> None:
+    client = client_that_has_listed()
+    client.get("corpus", ["large"])
+    [own] = balancer._balancers.values()
+    own.note_pace("b2", 1 << 20, 1000)
+    for seconds, expected in [(400, ["a1", "c3"]), (600, IDS)]:
+        own.note_pace(None, 1 << 20, seconds)
+        own.note_pace("b2", 1 << 20, 1000)
+        assert sorted(own.near_ids()) == expected
+
+
 def test_small_objects_ask_for_hints_once(hall: Hall) -> None:
     client = client_that_has_listed()
     for _ in range(4):

@@ -101,9 +101,13 @@ class Balancer:
         now = time.monotonic()
         return sorted({found for each in gateways if (found := each.near_id(now))})
 
-    def note_pace(self, near: str, size: int, seconds: float) -> None:
-        """A near response of the gateway with this id has ended."""
+    def note_pace(self, near: str | None, size: int, seconds: float) -> None:
+        """A near response of the gateway with this id has ended. None stands for any gateway."""
         now, gateways = time.monotonic(), self._gateways
+        if near is None:
+            for each in gateways:
+                each.nearness.note_detour(now, size, seconds)
+            return
         for own in (each for each in gateways if each.near_id(now) == near):
             paces = (each.nearness.pace(now) for each in gateways if each is not own)
             own.nearness.note_response(now, size, seconds, [pace for pace in paces if pace])

@@ -16,6 +16,11 @@ SLOW_FACTOR, SLACK = 4, 0.25
 """A gateway is left if a response takes so many times as long as at the others, and the slack."""
 LEFT_FACTOR, LEFT_FOR = 8, (5.0, 60.0)
 """It is left for so many times that long, within the bounds. Each new try may cost as much."""
+ENDURED_FOR = 60.0
+"""Seconds for which a gateway is not left again if others were not twice as fast with its bytes.
+
+In a saturated hall, the host with the most data has the longest queue, whoever is asked.
+"""
 
 
 class Nearness:
@@ -23,8 +28,8 @@ class Nearness:
         self.heard = -math.inf
         """When it has last told its id, or that it has none."""
         self._id: str | None = None
-        self._balanced_until = self._slow_until = self._paced = -math.inf
-        self._pace = 0.0
+        self._balanced_until = self._slow_until = self._endured_until = self._paced = -math.inf
+        self._pace = self._slow_pace = 0.0
 
     @property
     def has_id(self) -> bool:
@@ -51,5 +56,11 @@ class Nearness:
         if size >= MIN_TIMED_BYTES:
             self._pace, self._paced = seconds / size, now
         usual = median_high(others or [math.inf]) * max(size, MIN_TIMED_BYTES)
-        if seconds > SLACK + SLOW_FACTOR * usual:
+        if seconds > SLACK + SLOW_FACTOR * usual and now >= self._endured_until:
+            self._slow_pace = seconds / max(size, MIN_TIMED_BYTES)
             self._slow_until = now + min(max(LEFT_FACTOR * seconds, LEFT_FOR[0]), LEFT_FOR[1])
+
+    def note_detour(self, now: float, size: int, seconds: float) -> None:
+        """A response has ended whose bytes had no near gateway to ask."""
+        if self.is_slow(now) and 2 * seconds > self._slow_pace * max(size, MIN_TIMED_BYTES):
+            self._slow_until, self._endured_until = now, now + ENDURED_FOR

@@ -291,7 +291,7 @@ class _Round:
                 yield b"" if entry.pieces and not isinstance(body, Missing) else body
                 if self._ended.is_set() and entry is not share[-1]:
                     return
-        if gateway and self._unplanned <= ROUND_BYTES:
+        if self._unplanned <= ROUND_BYTES:
             self._balancer.note_pace(gateway, received, time.monotonic() - began)
 
     def _memory_of(self, number: int) -> memoryview:

@@ -26,6 +26,7 @@ use bytes::Bytes;
 use connector::{CONNECT_TIMEOUT, Gateway, ends_connection, id_of};
 use health::{Event, Probe};
 use messages::near::GatewayId;
+use nearness::Timed;
 use parking_lot::Mutex;
 use reqwest::header::HeaderMap;
 use reqwest::{Request, Response, StatusCode};
@@ -61,6 +62,7 @@ struct Shared {
 pub struct S3Response {
     response: Response,
     lease: Lease,
+    received: u64,
 }
 
 /// A request was given up. It may have taken effect, or do so when the gateway continues.
@@ -73,8 +75,10 @@ struct Lease {
     balancer: Balancer,
     route: Route,
     gateway: Arc<Gateway>,
-    /// If the gateway was chosen by a hint: when, and how many bytes had come from it until then.
-    near_since: Option<(Instant, u64)>,
+    /// Whether a hint has chosen the gateway.
+    is_near: bool,
+    /// When it was chosen, and how many bytes had come from it until then. `None` once the response has ended.
+    since: Option<(Instant, u64)>,
 }
 
 /// Whether a request has failed for want of a response: its connection has failed, or its gateway is hung.
@@ -166,12 +170,13 @@ impl Balancer {
 
     /// Waits at most for a lookup and a probe. `None`: all gateways were tried.
     async fn choose(&self, near: Option<GatewayId>, tried: &[Route]) -> Option<Lease> {
-        let lease = |route, near_since: Option<Instant>| {
+        let lease = |route, is_near| {
             let gateway = self.gateway(route);
             Lease {
                 balancer: self.clone(),
                 route,
-                near_since: near_since.map(|it| (it, gateway.received.load(Relaxed))),
+                is_near,
+                since: Some((Instant::now(), gateway.received.load(Relaxed))),
                 gateway,
             }
         };
@@ -180,11 +185,11 @@ impl Balancer {
             self.begin_errands();
             let now = Instant::now();
             if let Some(route) = near.and_then(|id| self.0.roster.lock().choose_near(id, now)) {
-                return Some(lease(route, Some(now)));
+                return Some(lease(route, true));
             }
             let choice = self.0.roster.lock().choose(tried, now);
             match choice {
-                Choice::Use(route) => return Some(lease(route, None)),
+                Choice::Use(route) => return Some(lease(route, false)),
                 Choice::AllTried => return None,
                 Choice::Wait => {
                     let _ = timeout(TICK, news).await;
@@ -248,7 +253,11 @@ impl S3Response {
         });
         let (roster, id) = (&lease.balancer.0.roster, id_of(&response));
         roster.lock().note_id(lease.route, id, Instant::now());
-        Self { response, lease }
+        Self {
+            response,
+            lease,
+            received: 0,
+        }
     }
 
     pub fn status(&self) -> StatusCode {
@@ -264,12 +273,19 @@ impl S3Response {
         let chunk = self.lease.watch(self.response.chunk()).await?;
         self.lease.note(Event::Moved);
         let length = chunk.as_ref().map_or(0, |it| it.len() as u64);
-        let received = self.lease.gateway.received.fetch_add(length, Relaxed);
-        if let Some((since, before)) = self.lease.near_since.take_if(|_| chunk.is_none()) {
-            let (roster, now) = (&self.lease.balancer.0.roster, Instant::now());
-            // A gateway is not slow because this process has asked it for much at once.
-            let response = (received - before, now - since);
-            roster.lock().note_pace(self.lease.route, response, now);
+        self.received += length;
+        let all_bytes = self.lease.gateway.received.fetch_add(length, Relaxed);
+        if let Some((since, before)) = self.lease.since.take_if(|_| chunk.is_none()) {
+            let (mut roster, now) = (self.lease.balancer.0.roster.lock(), Instant::now());
+            let response = Timed {
+                took: now - since,
+                bytes: self.received,
+                all_bytes: all_bytes - before,
+            };
+            match self.lease.is_near {
+                true => roster.note_pace(self.lease.route, response, now),
+                false => roster.note_detour(response, now),
+            }
         }
         Ok(chunk)
     }

@@ -14,6 +14,24 @@ const SLACK: Duration = Duration::from_millis(250);
 /// It is left for so many times the response's time, within the bounds. Each new try may cost that time again.
 const LEFT_FACTOR: u32 = 8;
 const LEFT_FOR: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(60)];
+/// A gateway is not left again for so long if others were not twice as fast with its bytes. In a saturated hall, the host
+/// with the most data has the longest queue, whoever is asked.
+const ENDURED_FOR: Duration = Duration::from_secs(60);
+
+/// A response that has ended.
+#[derive(Clone, Copy)]
+pub(super) struct Timed {
+    pub(super) took: Duration,
+    pub(super) bytes: u64,
+    /// All that its gateway has sent meanwhile. A gateway is not slow because this process has asked it for much at once.
+    pub(super) all_bytes: u64,
+}
+
+impl Timed {
+    fn pace(&self) -> f64 {
+        self.took.as_secs_f64() / self.bytes.max(MIN_TIMED_BYTES) as f64
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Nearness {
@@ -21,7 +39,9 @@ pub(super) struct Nearness {
     balanced_until: Option<Instant>,
     /// Seconds for a byte of the last near response, and when it ended.
     pace: Option<(f64, Instant)>,
-    slow_until: Option<Instant>,
+    /// Until when it is left, and the pace of the response that has caused that.
+    slow: Option<(Instant, f64)>,
+    endured_until: Option<Instant>,
 }
 
 impl Nearness {
@@ -32,7 +52,7 @@ impl Nearness {
     }
 
     pub(super) fn is_slow(&self, now: Instant) -> bool {
-        self.slow_until.is_some_and(|it| now < it)
+        self.slow.is_some_and(|(until, _)| now < until)
     }
 
     pub(super) fn pace(&self, now: Instant) -> Option<f64> {
@@ -48,22 +68,27 @@ impl Nearness {
     }
 
     /// A near response has ended. `others` are the paces of the other gateways.
-    pub(super) fn note_response(
-        &mut self,
-        (bytes, took): (u64, Duration),
-        mut others: Vec<f64>,
-        now: Instant,
-    ) {
+    pub(super) fn note_response(&mut self, response: Timed, mut others: Vec<f64>, now: Instant) {
+        let (bytes, took) = (response.all_bytes, response.took);
         if bytes >= MIN_TIMED_BYTES {
             self.pace = Some((took.as_secs_f64() / bytes as f64, now));
         }
         others.sort_by(f64::total_cmp);
         if let Some(median) = others.get(others.len() / 2)
+            && self.endured_until.is_none_or(|it| now >= it)
             && took.saturating_sub(SLACK).as_secs_f64()
                 > SLOW_FACTOR * median * bytes.max(MIN_TIMED_BYTES) as f64
         {
             let left = (took * LEFT_FACTOR).clamp(LEFT_FOR[0], LEFT_FOR[1]);
-            self.slow_until = Some(now + left);
+            self.slow = Some((now + left, response.pace()));
+        }
+    }
+
+    /// A response has ended that no hint has led to.
+    pub(super) fn note_detour(&mut self, response: Timed, now: Instant) {
+        let is_no_better = |it: &mut (Instant, f64)| now < it.0 && 2.0 * response.pace() > it.1;
+        if self.slow.take_if(is_no_better).is_some() {
+            self.endured_until = Some(now + ENDURED_FOR);
         }
     }
 }
@@ -88,6 +113,25 @@ mod tests {
         );
     }
 
+    fn million_bytes_in(millis: u64) -> Timed {
+        Timed {
+            took: Duration::from_millis(millis),
+            bytes: 1_000_000,
+            all_bytes: 1_000_000,
+        }
+    }
+
+    #[test]
+    fn a_gateway_is_endured_if_others_are_no_faster_with_its_bytes() {
+        let (mut gateway, now) = (Nearness::default(), Instant::now());
+        gateway.note_response(million_bytes_in(9000), vec![1e-6], now);
+        for (millis, is_left) in [(4000, true), (5000, false)] {
+            gateway.note_detour(million_bytes_in(millis), now);
+            gateway.note_response(million_bytes_in(9000), vec![1e-6], now);
+            assert_eq!(gateway.is_slow(now), is_left);
+        }
+    }
+
     /// Method: responses of a million bytes, beside others that take so many seconds for as many.
     #[test]
     fn only_a_much_slower_gateway_is_left_and_only_for_a_while() {
@@ -100,7 +144,7 @@ mod tests {
             let (mut gateway, now) = (Nearness::default(), Instant::now());
             gateway.note_id(ID, now);
             let others = others.iter().map(|it| it / 1e6).collect();
-            gateway.note_response((1_000_000, Duration::from_millis(millis)), others, now);
+            gateway.note_response(million_bytes_in(millis), others, now);
             assert_eq!(gateway.id(now).is_none(), is_left, "{millis} ms");
             assert_eq!(gateway.id(now + LEFT_FOR[1]), ID);
         }

@@ -5,7 +5,7 @@
 //! were left, so the roster never fails a request by itself.
 
 use super::health::{Event, Health, Need, Probe, State};
-use super::nearness::Nearness;
+use super::nearness::{Nearness, Timed};
 use messages::near::GatewayId;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -171,8 +171,14 @@ impl Roster {
         }
     }
 
-    /// A near response has taken so long, and the gateway has sent so many bytes meanwhile.
-    pub(super) fn note_pace(&mut self, route: Route, response: (u64, Duration), now: Instant) {
+    pub(super) fn note_detour(&mut self, response: Timed, now: Instant) {
+        for member in &mut self.members {
+            member.nearness.note_detour(response, now);
+        }
+    }
+
+    /// A near response has ended.
+    pub(super) fn note_pace(&mut self, route: Route, response: Timed, now: Instant) {
         let others = self.members.iter().filter(|it| it.route != route);
         let others = others.filter_map(|it| it.nearness.pace(now)).collect();
         if let Some(member) = self.member(route) {
