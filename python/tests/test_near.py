@@ -164,6 +164,9 @@ def test_shuffled_members_share_their_hints(hall: Hall) -> None:
         ]
         assert client.get("corpus", items) == [expected(hall, it) for it in items]
     assert (hall.sent["far"], hall.count("near"), hall.count("batch")) == (0, 1, 15)
+    client.get("corpus", ["large"])
+    client.get("corpus", [*items, *(Item("large", (at * PIECE, 30_000)) for at in range(3))])
+    assert hall.sent["far"] == 0
 
 
 WRONG: dict[str, Callable[[dict[str, Any]], object]] = {

@@ -114,13 +114,16 @@ class NearReads:
 
     def _windows(self, bucket: str, items: list[Item], ids: list[str]) -> list[list[Window]]:
         """The hints for the bytes of each item. The first tells how many there are."""
-        are_large = self._are_large.get(bucket, True)
-        firsts = [
-            [item.range[0] if item.range else 0]
-            if _hinted_length(item) or (are_large and _is_whole(item))
-            else []
-            for item in items
-        ]
+        are_large, now = self._are_large.get(bucket, True), time.monotonic()
+
+        def has_hint(item: Item) -> bool:
+            if item.range is None or item.member is not None:
+                return are_large and _is_whole(item)
+            # A range near the beginning does not show that its object is large, but a hint does.
+            known = self._hints.get(_window_key(bucket, item, item.range[0]), now)
+            return _hinted_length(item) > 0 or (known is not None and item.range[1] > 0)
+
+        firsts = [[it.range[0] if it.range else 0] if has_hint(it) else [] for it in items]
         found = self._find(bucket, items, firsts, ids)
         further = []
         for item, windows in zip(items, found, strict=True):
