@@ -255,6 +255,21 @@ def test_a_gateway_is_endured_if_others_are_no_faster_with_its_bytes(hall: Hall)
         assert sorted(own.near_ids()) == expected
 
 
+def test_a_gateway_that_is_only_being_met_is_not_avoided(
+    hall: Hall, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    client, answered = client_that_has_listed(), threading.Event()
+    [own] = balancer._balancers.values()
+    probe = own._probe
+    monkeypatch.setattr(own, "_probe", lambda target: answered.wait() and probe(target))
+    monkeypatch.setattr(balancer, "MET_WITHIN", 0)
+    hall.change_hint = lambda hint: hint.update(spans=[])
+    for _ in range(6):
+        client.get("corpus", ["other"])
+    answered.set()
+    assert all(hall.requests[gateway, "batch"] for gateway in range(3))
+
+
 def test_small_objects_ask_for_hints_once(hall: Hall) -> None:
     client = client_that_has_listed()
     for _ in range(4):

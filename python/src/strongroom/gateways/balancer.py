@@ -121,7 +121,7 @@ class Balancer:
         new = [each for each in due if max(each.nearness.heard, each.probed) == -math.inf]
         with self._lock:
             for gateway in due:
-                self._start_probe(gateway)
+                self._start_probe(gateway, is_in_doubt=False)
         while any(each.is_being_probed for each in new) and time.monotonic() < now + MET_WITHIN:
             time.sleep(0.001)
 
@@ -207,7 +207,7 @@ class Balancer:
             self._start_probe(min(others, key=lambda each: (each.rank(now), each.turn)))
         return False
 
-    def _start_probe(self, gateway: Gateway) -> None:
+    def _start_probe(self, gateway: Gateway, *, is_in_doubt: bool = True) -> None:
         def probe() -> None:
             began = time.monotonic()
             health, told = self._probe(gateway.target)
@@ -217,6 +217,7 @@ class Balancer:
                 gateway.note_probe(began, time.monotonic(), health)
 
         gateway.is_being_probed = gateway.is_being_probed or _start(probe)
+        gateway.is_in_doubt |= is_in_doubt and gateway.is_being_probed
 
 
 _balancers: dict[Hashable, Balancer] = {}

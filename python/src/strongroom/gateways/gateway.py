@@ -42,6 +42,9 @@ class Gateway:
         """Of equal gateways, the one with the lowest turn is next. Each process has its own order,
         so the ranks of a job do not all begin at one gateway."""
         self.is_being_probed = False
+        self.is_in_doubt = False
+        """Its probe is not only for its id. Otherwise forked workers would all avoid it, and meet
+        at the gateway that their parent knows."""
         self.heard = -math.inf
         """The last response, to a request or a probe."""
         self.probed = -math.inf
@@ -61,7 +64,7 @@ class Gateway:
         """Requests go to the gateways of the lowest rank, even if all are down."""
         if self.is_down:
             return (True,)
-        is_doubted = self.is_being_probed or now < self._avoided_until or self.nearness.is_slow(now)
+        is_doubted = self.is_in_doubt or now < self._avoided_until or self.nearness.is_slow(now)
         return False, self.target.is_spare, self.health is Health.DRAINING, is_doubted
 
     def near_id(self, now: float) -> str | None:
@@ -84,7 +87,7 @@ class Gateway:
             self._change(Health.CLOSED)
 
     def note_probe(self, began: float, now: float, health: Health) -> None:
-        self.is_being_probed, self.probed = False, now
+        self.is_being_probed, self.is_in_doubt, self.probed = False, False, now
         if health in (Health.READY, Health.DRAINING):
             self.heard = self.confirmed = now
         elif self.heard > began:
