@@ -52,6 +52,7 @@ pub struct Joined {
     /// Further lines of each gateway's configuration.
     gateway_keys: Vec<String>,
     gateways_beside_disks: bool,
+    has_one_near_storage: bool,
     without_recovery_key: bool,
 }
 
@@ -187,6 +188,7 @@ impl Joined {
             disks: 1,
             gateway_keys: Vec::new(),
             gateways_beside_disks: false,
+            has_one_near_storage: false,
             without_recovery_key: false,
         })
     }
@@ -466,7 +468,12 @@ impl Joined {
         let config = text(&home.join(format!("{role}.toml")));
         let arguments = [role, "--config", &config];
         let Some(machine) = machine else {
-            let arguments = arguments.map(str::to_owned).to_vec();
+            let mut arguments = arguments.map(str::to_owned).to_vec();
+            if self.has_one_near_storage && role == "storage" && !self.storage.is_empty() {
+                // As another user, it refuses the gateway at its local socket.
+                arguments.splice(..0, ["--user".to_owned(), text(&self.program)]);
+                return Server::new(Path::new("unshare"), home, &self.log, arguments);
+            }
             return Server::new(&self.program, home, &self.log, arguments);
         };
         let there = self.wires().on(machine, &text(&self.program), &arguments);

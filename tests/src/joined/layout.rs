@@ -21,6 +21,8 @@ pub struct Layout {
     pub gateways_apart: usize,
     /// Each of those gateways runs on the machine of a storage server instead, in the same order.
     pub gateways_beside_disks: bool,
+    /// On one machine, gateways reach only the first storage server by its local socket, as if the others were hosts.
+    pub has_one_near_storage: bool,
     /// Further lines of the metadata servers' configurations.
     pub metadata_keys: &'static [&'static str],
     /// Further lines of the gateways' configurations.
@@ -38,6 +40,7 @@ impl Joined {
         cluster.disks = SHARDS.div_ceil(layout.storage);
         cluster.gateway_keys = layout.gateway_keys;
         cluster.gateways_beside_disks = layout.gateways_beside_disks;
+        cluster.has_one_near_storage = layout.has_one_near_storage;
         if layout.gateways_apart > 0 {
             let wires = cluster.wires.insert(Wires::new(name)?);
             let further = match layout.gateways_beside_disks {

@@ -73,6 +73,8 @@ impl Server {
         let gateway_keys = gateway_keys.iter().chain(&["s3_tls = \"127.0.0.1:0\""]);
         let layout = Layout {
             storage: 3,
+            // A process of MinIO has a third of the disks, too.
+            has_one_near_storage: true,
             metadata_keys,
             gateway_keys: gateway_keys.map(|&line| line.into()).collect(),
             ..Layout::default()
