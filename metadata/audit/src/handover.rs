@@ -266,7 +266,7 @@ pub(crate) async fn ask_peer(
     codec::decode(&answer.await?).map_err(|error| error.to_string())
 }
 
-/// Released commands cannot decode another variant. They show the text up to the semicolon.
+/// Commands of 0.5.0 cannot decode another variant. They show the text up to the semicolon.
 fn under_way(copied: u64, all: u64) -> MetadataError {
     let tag = Reason::HandoverUnderWay.tag();
     MetadataError::MembersUnchanged(format!(
@@ -276,8 +276,7 @@ fn under_way(copied: u64, all: u64) -> MetadataError {
 
 fn unreadable(server: NodeId, why: &str) -> MetadataError {
     MetadataError::MembersUnchanged(format!(
-        "{server} runs, but does not hand over its audit trail ({why}). If it runs an earlier build, upgrade it. To \
-         remove it without its trail, stop it first"
+        "{server} runs, but does not hand over its audit trail ({why}). To remove it without its trail, stop it first"
     ))
 }
 

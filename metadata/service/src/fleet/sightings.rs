@@ -51,7 +51,7 @@ impl Sightings {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sighting {
     pub(crate) at: Instant,
-    /// `None` from earlier builds.
+    /// `None`: the report does not say.
     pub(crate) held: Option<DiskContentRow>,
     pub(crate) is_full: bool,
     pub(crate) is_read_only: bool,

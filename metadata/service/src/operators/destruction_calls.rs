@@ -318,7 +318,7 @@ impl CallingOperator {
         for finding in &mut findings {
             finding.has_more_names |= keep_within(&mut finding.names, &mut room);
         }
-        // Earlier builds call each of these destroyed.
+        // Readers of a receipt take each of these for destroyed.
         targets.retain(|target| {
             let found = findings.iter().find(|it| it.target == *target);
             found.is_none_or(|it| it.outcome == TargetOutcome::Erased)

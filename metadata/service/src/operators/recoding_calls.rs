@@ -9,12 +9,10 @@ messages::recoding_calls!(answered by CallingOperator);
 
 impl CallingOperator {
     async fn recode_bucket(&self, bucket: BucketId, goal: RecodeGoal) -> Result<(), MetadataError> {
-        self.server().health.check_readable(goal).await?;
         self.server().recoder.start_recoding(bucket, goal).await
     }
 
     async fn recode_all(&self, goal: RecodeGoal) -> Result<u64, MetadataError> {
-        self.server().health.check_readable(goal).await?;
         self.server().recoder.start_recoding_all(goal).await
     }
 

@@ -323,13 +323,8 @@ fn report(bucket: BucketId, row: &LifecycleRow) {
         .absolute(row.removed);
     metrics::counter!("strongroom_lifecycle_removed_bytes_total", "bucket" => number)
         .absolute(row.bytes);
-    // The old names of both, which are gauges.
-    let name = bucket.to_string();
-    metrics::gauge!("strongroom_lifecycle_removed", "bucket" => name.clone())
-        .set(row.removed as f64);
-    metrics::gauge!("strongroom_lifecycle_removed_bytes", "bucket" => name.clone())
-        .set(row.bytes as f64);
     if let Some(finished) = row.finished {
+        let name = bucket.to_string();
         metrics::gauge!("strongroom_lifecycle_finished_timestamp_seconds", "bucket" => name)
             .set(finished.0 as f64 / 1000.0);
     }

@@ -124,7 +124,7 @@ impl Transfers {
         Ok(has_answers.then_some(from))
     }
 
-    /// For a header. Earlier builds carry no further letters, so each stretch has to get its turn.
+    /// For a header. Media carry no further letters, so each stretch has to get its turn.
     pub(super) async fn some_mail_for(
         &self,
         bucket: BucketId,

@@ -16,7 +16,7 @@ pub(super) const QUESTION_LASTS: Duration = Duration::from_secs(2);
 const SILENT_AFTER: Duration = Duration::from_millis(2900);
 /// A failure stands for this long while the next probe runs. One that fails for lack of an answer takes ten seconds.
 const FAILURE_STANDS: Duration = Duration::from_secs(15);
-/// A gateway that renews its session so long after its last question runs a build that asks none.
+/// A gateway that renews its session so long after its last question is alive, although it asks none.
 const RENEWED_LATER: Duration = Duration::from_secs(5);
 const MAX_REASON_BYTES: usize = 200;
 
@@ -42,7 +42,6 @@ pub(crate) struct GatewayRoll {
 struct HeardGateway {
     at: Instant,
     running_seconds: u64,
-    reads_even_shards: bool,
     /// Its last probe, and when that was first reported.
     ended: Option<(u64, ProbeOutcome, Instant)>,
 }
@@ -60,13 +59,6 @@ impl GatewayRoll {
 
     pub(super) fn heard(&self) -> Vec<NodeId> {
         self.heard.keys().copied().collect()
-    }
-
-    /// Early releases have a session, and are never heard.
-    pub(super) fn lacks_even_shards(&self, node: NodeId, has_session: bool) -> bool {
-        self.heard
-            .get(&node)
-            .map_or(has_session, |it| !it.reads_even_shards)
     }
 
     /// Notes a question. Returns the time for which the gateway was away before it.
@@ -100,7 +92,6 @@ impl GatewayRoll {
             HeardGateway {
                 at: now,
                 running_seconds,
-                reads_even_shards: report.reads_even_shards,
                 ended,
             },
         );
@@ -185,9 +176,7 @@ impl GatewayRoll {
             let state = match renewed_ago {
                 _ if silent < SILENT_AFTER => judge(heard)?,
                 Some(ago) if heard.is_none() || ago + RENEWED_LATER < silent => {
-                    GatewayState::Unknown(
-                        "it runs an earlier build, or has just stopped".to_owned(),
-                    )
+                    GatewayState::Unknown("it sends no reports, or has just stopped".to_owned())
                 }
                 _ => GatewayState::Silent,
             };
@@ -229,16 +218,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_gateway_lacks_even_shards_until_its_upgrade() {
-        let mut roll = GatewayRoll::default();
-        assert!(roll.lacks_even_shards(NODE, true));
-        roll.hear(NODE, ProbeReport::default(), Instant::now());
-        assert!(roll.lacks_even_shards(NODE, true));
-        roll.hear(NODE, report(1, ProbeOutcome::Passed), Instant::now());
-        assert!(!roll.lacks_even_shards(NODE, true));
-    }
-
     /// The state at a moment, once it is final. The gateway has renewed its session so many seconds before.
     fn state(
         roll: &mut GatewayRoll,
@@ -276,9 +255,9 @@ mod tests {
         );
     }
 
-    /// A gateway that keeps a session and asks no questions is not known, also after a rollback. Without one it is dead.
+    /// A gateway that keeps a session and asks no questions is not known. Without a session it is dead.
     #[test]
-    fn an_earlier_build_is_not_taken_for_dead() {
+    fn a_gateway_with_a_session_is_not_taken_for_dead() {
         let (mut roll, start) = (GatewayRoll::default(), Instant::now());
         let call = roll.begin(start, SECOND, 50);
         assert_eq!(state(&mut roll, call, start, Some(9)), None);
@@ -286,7 +265,7 @@ mod tests {
         assert!(
             state(&mut roll, call, later, Some(9))
                 .unwrap()
-                .contains("earlier build")
+                .contains("sends no reports")
         );
         assert_eq!(
             state(&mut roll, call, later, None).unwrap(),
@@ -296,7 +275,7 @@ mod tests {
         assert!(
             state(&mut roll, call, later, Some(9))
                 .unwrap()
-                .contains("earlier build")
+                .contains("sends no reports")
         );
         assert_eq!(
             state(&mut roll, call, later, Some(59)).unwrap(),

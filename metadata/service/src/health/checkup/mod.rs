@@ -29,7 +29,6 @@ use messages::admin::ServerRole;
 use messages::checkup::{Checkup, GatewayCheck, GatewayState, Part, ProbeReport, ReplicaCheck};
 use messages::jobs::ServerJobs;
 use messages::metadata::MetadataError;
-use messages::recoding::RecodeGoal;
 use metadata_state::apply::SESSION_TTL_MS;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
@@ -39,7 +38,6 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use types::NodeId;
-use types::profile::Cut;
 
 /// How long gateways have for a probe, and replicas to catch up, before the checkup says what it knows.
 const CHECKUP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -155,31 +153,6 @@ impl Health {
             .lock()
             .gateways
             .last_known(&expected, Instant::now()))
-    }
-
-    /// Refuses a recoding whose result a gateway could not read.
-    pub(crate) async fn check_readable(&self, goal: RecodeGoal) -> Result<(), MetadataError> {
-        if goal.wanted_cut() == Some(Cut::Even) {
-            // A new leader has not heard them yet.
-            self.check_gateways(CHECKUP_TIMEOUT).await?;
-            for ExpectedGateway {
-                node, renewed_ago, ..
-            } in self.expected_gateways().await?
-            {
-                if self
-                    .heard
-                    .lock()
-                    .gateways
-                    .lacks_even_shards(node, renewed_ago.is_some())
-                {
-                    let text = format!(
-                        "the gateway {node} has not said that it reads even shards; upgrade it, or try again"
-                    );
-                    return Err(MetadataError::DisksUnchanged(text));
-                }
-            }
-        }
-        Ok(())
     }
 
     async fn expected_gateways(&self) -> Result<Vec<ExpectedGateway>, MetadataError> {

@@ -207,7 +207,7 @@ impl Situation<'_> {
         })
     }
 
-    /// A gateway of an earlier build counts, or no upgrade could go on.
+    /// A gateway whose state is not known counts as working.
     fn gateways(&self) -> Option<StopObstacle> {
         let all = &self.checkup.gateways;
         let working = all

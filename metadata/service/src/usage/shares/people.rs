@@ -2,9 +2,6 @@
 //!
 //! The role's weight and ceilings go first to its people, and then each person's part to that person's gateways. A gateway
 //! gets the sum. So a person gains nothing by using more gateways.
-//!
-//! Builds can be mixed. A role's sessions at gateways of an earlier build count as one person. Under a leader of an earlier
-//! build, each gateway divides its own part equally.
 
 use super::division::{at_least_one, demand, divide, evenly};
 use messages::shares::{Allotment, Measure, Measures, PersonReport, UserReport};
@@ -32,7 +29,7 @@ impl People {
 
     pub(super) fn record(&mut self, gateway: NodeId, report: &UserReport, now: Instant) {
         if report.people.is_empty() && !self.is_empty() {
-            // The gateway has only the role's other sessions, or is of an earlier build.
+            // The gateway has only the role's other sessions.
             let others = PersonReport {
                 counts: report.counts(),
                 waited: report.waited,

@@ -159,7 +159,7 @@ fn people_divide_their_role_across_gateways() {
     assert_eq!(people, [(3, Some(100_000)), (1, Some(300_000))]);
 }
 
-/// What gateways of an earlier build report counts as one more person. People are forgotten like users.
+/// Sessions that name no person count as one more person. People are forgotten like users.
 #[test]
 fn a_gateway_that_names_nobody_gets_a_part() {
     let (mut ledger, start) = (Ledger::default(), Instant::now());
