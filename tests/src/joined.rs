@@ -229,7 +229,7 @@ impl Joined {
             "--profile",
             profile,
         ];
-        // Earlier builds make no recovery key.
+        // 0.5.0 makes no recovery key.
         let key = text(&self.first_recovery_key());
         let help = place::run(&self.program, &["init", "--help"])?.stdout;
         if String::from_utf8_lossy(&help).contains("--recovery-key") {

@@ -45,7 +45,7 @@ pub(crate) enum Part {
     Services,
     /// The Python package with the training frameworks, its wheel, and a training run
     Python,
-    /// Rolling upgrades from earlier releases
+    /// The rolling upgrade from the previous release
     Upgrade,
     /// Other builds: FIPS, `cargo install`, AddressSanitizer
     Builds,

@@ -1,32 +1,18 @@
-//! Upgrades from earlier builds. [`stored`] opens clusters that releases have stored, and needs none of their programs.
-//! `cargo xtask upgrade` runs servers of this build and of earlier ones as one cluster, and builds the earlier programs
-//! from their commits.
+//! Upgrades. [`stored`] opens clusters that releases have stored, and needs none of their programs. `cargo xtask upgrade`
+//! runs servers of this build and of the previous release as one cluster, and builds that release from its commit.
 
 use crate::python::{self, Python};
 use crate::run::{cargo, run};
 use crate::test_run::run_counted;
 use crate::workspace::Workspace;
 use crate::{build, features};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Earlier builds. Each is upgraded to this build while it serves.
-const EARLIER: [&str; 6] = [
-    // The last build that knows only feature level 1. Its formats differ most from this build's.
-    "3cfde5608ae29609ed89ef9cb7d2f90031e687d4",
-    // Version 0.1.0, of level 6.
-    "3aa9d76982082d6c27c36cf0c6b1776a6c94771a",
-    // Version 0.2.0, of level 7.
-    "d67501b3671b096582ace1d35d7b5fec8356fc76",
-    // Version 0.3.0, of level 8.
-    "f8b42e9d16abeecbd82a0fd539b6629f07232e3e",
-    // Version 0.4.0, of level 9.
-    "1439f4bd33512ac8c0e2a62a04c95e30bffaa3c4",
-    // Version 0.5.0, of level 10.
-    "0fc6fb19503100a8bc135b0b6d191acca2f3871b",
-];
+/// Version 0.5.0, of level 10. Only from there can a cluster be upgraded while it serves.
+const PREVIOUS: &str = "0fc6fb19503100a8bc135b0b6d191acca2f3871b";
 
 /// The tests that open and restore the clusters in `tests/stored/`. The program must be built.
 pub(crate) fn stored(workspace: &Workspace, python: &Python) -> Result<Command> {
@@ -41,27 +27,16 @@ pub(crate) fn stored(workspace: &Workspace, python: &Python) -> Result<Command> 
     Ok(tests)
 }
 
-/// Runs the rolling upgrades. The error names every earlier build from which one has failed.
 pub(crate) fn test() -> Result<()> {
     let workspace = Workspace::read()?;
-    // First, so that the earlier builds find its dependencies.
+    // First, so that the earlier build finds its dependencies.
     build::program()?;
-    let mut failures = Vec::new();
-    for commit in EARLIER {
-        let outcome = program(&workspace, commit).and_then(|program| {
-            let mut test = cargo("test");
-            features::select(&mut test, &["strongroom-tests"])
-                .args(["--test", "system", "--", "--nocapture"])
-                .arg("processes::upgrade::")
-                .env("STRONGROOM_OLDER", program);
-            run_counted(&mut test).1
-        });
-        if let Err(error) = outcome {
-            failures.push(format!("from {commit}: {error:#}"));
-        }
-    }
-    ensure!(failures.is_empty(), "{}", failures.join("\n"));
-    Ok(())
+    let mut test = cargo("test");
+    features::select(&mut test, &["strongroom-tests"])
+        .args(["--test", "system", "--", "--nocapture"])
+        .arg("processes::upgrade::")
+        .env("STRONGROOM_OLDER", program(&workspace, PREVIOUS)?);
+    run_counted(&mut test).1
 }
 
 /// Builds the program of an earlier commit, once.

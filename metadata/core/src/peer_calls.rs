@@ -82,7 +82,7 @@ pub struct TrailPageRequest {
     pub from: Option<TrailPosition>,
     /// Whether it first stops to answer calls that need a record, or begins again. `None`: neither.
     pub close: Option<bool>,
-    /// `None`: all frames, which earlier builds send in any case.
+    /// `None`: all frames.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query: Option<TrailQuery>,
 }

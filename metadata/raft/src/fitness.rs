@@ -50,7 +50,7 @@ pub(crate) struct PeerHealth {
     /// How many milliseconds its wall clock is ahead of the asking server's.
     pub(crate) wall_ms: i64,
     pub(crate) row_cache: Option<RowCacheState>,
-    /// `None` from earlier builds.
+    /// `None` while it waits for what it has lost.
     pub(crate) standing: Option<Standing>,
 }
 

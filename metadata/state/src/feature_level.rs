@@ -77,6 +77,9 @@ use crate::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
 
 /// The highest level that this build knows.
 pub const KNOWN: u32 = 11;
+/// Servers serve only from this level on, and raise older data to it. Lower levels matter only to `apply`, which must
+/// replay old logs, and to readers of stored data.
+pub const SERVED: u32 = 10;
 /// The level of a state that has no level row.
 pub const FIRST: u32 = 1;
 

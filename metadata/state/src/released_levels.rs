@@ -109,6 +109,6 @@ fn features(source: &str) -> impl Iterator<Item = String> {
     source.split("\npub const ").skip(1).filter_map(|constant| {
         let (name, rest) = constant.split_once(": u32 =")?;
         let value = rest.split_once(';')?.0.trim();
-        (name != "KNOWN").then(|| format!("feature {name} = {value}"))
+        (name != "KNOWN" && name != "SERVED").then(|| format!("feature {name} = {value}"))
     })
 }

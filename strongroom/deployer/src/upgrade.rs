@@ -14,7 +14,7 @@ use crate::description::{ClusterDescription, CommandTemplates, ROLES, fill, port
 use crate::perform::run_there;
 use crate::read;
 use crate::replication::machine::{Service, wanted_services};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use cli::client::cluster::Cluster;
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
@@ -25,6 +25,7 @@ use cluster_status::verdict::Verdict;
 use host::stdout::write_line;
 use messages::AdminService;
 use messages::admin::{FeatureLevels, MetadataMember, ServerInfo, ServerRole};
+use metadata::feature_level::SERVED;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -51,10 +52,6 @@ pub struct Options {
     /// Restart the storage servers of a rack together. That is faster, but the data may have no redundancy meanwhile
     #[arg(long)]
     by_rack: bool,
-    /// The default
-    #[allow(dead_code, reason = "scripts for earlier versions pass it")]
-    #[arg(long, hide = true, conflicts_with = "by_rack")]
-    one_by_one: bool,
     /// Restart servers even if they may not stop, as `server may-stop` says. The cluster must still be healthy
     #[arg(long)]
     force: bool,
@@ -83,6 +80,13 @@ struct Restart {
 
 pub fn run(options: Options) -> Result<()> {
     let cluster = &options.cluster;
+    let level = ask_levels(cluster)?.level;
+    ensure!(
+        level >= SERVED,
+        "nothing was restarted: a rolling upgrade needs version 0.5.0 at feature level {SERVED}, and the cluster has level \
+         {level}. With 0.5.0, run `strongroom metadata raise` first. With an earlier version, stop all servers, and \
+         start them with this one"
+    );
     let (servers, members): (Vec<ServerInfo>, Vec<MetadataMember>) =
         cluster.ask(async |servers: &RemoteMetadata| {
             let all = AdminService::servers(servers).await;
@@ -106,7 +110,7 @@ pub fn run(options: Options) -> Result<()> {
     note_racks(&mut restarts, &servers);
     note_ids(&mut restarts, &servers);
     put_in_order(&mut restarts, leader.as_ref());
-    // The answer may change on the way: slots move, and metadata servers of earlier builds name no rack.
+    // The answer may change on the way: slots move.
     let dispensable_racks = || {
         cluster.ask(async |servers: &RemoteMetadata| {
             let slots = AdminService::slots(servers).await;
@@ -171,16 +175,13 @@ pub fn run(options: Options) -> Result<()> {
         })?;
     }
     let replications = restart_replications(&replications, &options)?;
-    let levels = cluster.ask(async |servers: &RemoteMetadata| {
-        if options.raise {
+    if options.raise {
+        cluster.ask(async |servers: &RemoteMetadata| {
             let raised = AdminService::raise_level(servers, None).await;
-            return raised.context("raising the feature level");
-        }
-        servers
-            .levels()
-            .await
-            .context("asking for the feature level")
-    })?;
+            raised.context("raising the feature level")
+        })?;
+    }
+    let levels = ask_levels(cluster)?;
     if cluster.json {
         return write_json(
             &json!({ "restarted": restarts.len(), "restarted_replications": replications, "level": levels.level }),
@@ -198,6 +199,13 @@ pub fn run(options: Options) -> Result<()> {
         )),
         None => Ok(()),
     }
+}
+
+fn ask_levels(cluster: &Cluster) -> Result<FeatureLevels> {
+    cluster.ask(async |servers: &RemoteMetadata| {
+        let levels = servers.levels().await;
+        levels.context("asking for the feature level")
+    })
 }
 
 /// Returns how many were running.
@@ -471,7 +479,6 @@ mod tests {
         put_in_order(&mut restarts, None);
         for (line, expected) in [
             ("upgrade file", "s1 s2 s5 s8 s3 s6 s4 s7"),
-            ("upgrade file --one-by-one", "s1 s2 s5 s8 s3 s6 s4 s7"),
             ("upgrade file --by-rack", "s1 s2 s5 s8 s3s6 s4 s7"),
         ] {
             let command = Options::augment_args(clap::Command::new("upgrade"));

@@ -1,4 +1,4 @@
-//! A cluster of an earlier build is upgraded to this build, one server after the other. `cargo xtask upgrade` builds
+//! A cluster of the previous release is upgraded to this build, one server after the other. `cargo xtask upgrade` builds
 //! the earlier program and runs this test.
 
 mod dev_folders;
@@ -17,19 +17,14 @@ use strongroom_tests::{Joined, place, wait_until};
 use tokio::task::block_in_place;
 
 const BUCKET: &str = "upgraded";
-/// From this level on, a new cluster with a recovery key copies its metadata to the disks.
-const DISK_COPY_LEVEL: u64 = 9;
-/// From this level on, small objects may have even shards.
-const EVEN_CUT_LEVEL: u64 = 10;
 
-/// The cluster's feature level, and the highest level that one of its servers knows. `None` if the leader's build is
-/// from before feature levels.
-fn levels(cluster: &Joined) -> Option<(u64, u64)> {
+/// The cluster's feature level, and the highest level that one of its servers knows.
+fn levels(cluster: &Joined) -> (u64, u64) {
     let output = cluster.attempt(&["metadata", "level", "--json"]).unwrap();
-    let output: Value = serde_json::from_slice(&output.stdout).ok()?;
-    let known = output["known"].as_object()?.values();
-    let highest = known.filter_map(Value::as_u64).max()?;
-    Some((output["level"].as_u64()?, highest))
+    let output: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let known = output["known"].as_object().unwrap().values();
+    let highest = known.filter_map(Value::as_u64).max().unwrap();
+    (output["level"].as_u64().unwrap(), highest)
 }
 
 fn refused(cluster: &Joined, arguments: &[&str], why: &str) {
@@ -41,7 +36,7 @@ fn refused(cluster: &Joined, arguments: &[&str], why: &str) {
     );
 }
 
-/// Whether everything serves. The exit code of `status` also asks for a recovery key, which the first builds do not have.
+/// Whether everything serves. The exit code of `status` also asks for a recovery key.
 fn is_whole(cluster: &Joined) -> bool {
     let status = cluster.attempt(&["status", "--json"]).unwrap();
     serde_json::from_slice::<Value>(&status.stdout).is_ok_and(|status| status["whole"] == true)
@@ -63,15 +58,11 @@ async fn list_in_turns(clients: [&Client; 2]) -> usize {
     }
 }
 
-/// Makes a backup, and moves it to the others. `None` if the build has no backups.
-fn back_up(cluster: &Joined, name: &str) -> Option<PathBuf> {
+/// Makes a backup, and moves it to the others.
+fn back_up(cluster: &Joined, name: &str) -> PathBuf {
     let written = cluster
         .attempt(&["metadata", "backup", name, "--json"])
         .unwrap();
-    // Wrong usage.
-    if written.status.code() == Some(2) {
-        return None;
-    }
     let written: Value = serde_json::from_slice(&written.stdout).unwrap();
     let (all, backup) = (
         cluster.folder("backups"),
@@ -79,7 +70,7 @@ fn back_up(cluster: &Joined, name: &str) -> Option<PathBuf> {
     );
     fs::create_dir_all(all).unwrap();
     fs::rename(written["folder"].as_str().unwrap(), &backup).unwrap();
-    Some(backup)
+    backup
 }
 
 /// Waits until the copy on the disks has all that was acknowledged so far.
@@ -101,10 +92,10 @@ fn upgrade(server: &mut Server, program: &Path) {
 }
 
 /// Servers of two builds work as one cluster. All servers are upgraded one after the other, and a metadata server goes
-/// back to the earlier build and forward again, without a failed request. New features are refused until every server
-/// knows them and an operator has raised the feature level. Then they work, and the rows of all servers are equal.
+/// back to the earlier build and forward again, without a failed request. The feature level is not raised until every
+/// server knows it. Then the rows of all servers are equal.
 /// A recovery key opens the backup that the earlier build has written. A copy on the disks that it has begun goes on.
-/// Both builds write and read even shards, if the earlier one knows them.
+/// Both builds write and read even shards.
 /// Method: clients that never retry write, read, compare and list all the time, through a gateway of each build. The
 /// client of the earlier gateway ends before that is restarted, as if a load balancer had moved it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -120,22 +111,13 @@ async fn servers_of_two_builds_work_as_one_cluster() {
         .await
         .unwrap();
     let recode = |cut| ["recode", "start", BUCKET, "--cut", cut, "--wait"];
-    let is_even = levels(&cluster).is_some_and(|(level, _)| level >= EVEN_CUT_LEVEL);
-    if is_even {
-        block_in_place(|| cluster.command(&recode("even"))).unwrap();
-    }
+    block_in_place(|| cluster.command(&recode("even"))).unwrap();
     let old_backup = back_up(&cluster, "old");
-    let has_disk_copy = levels(&cluster).is_some_and(|(level, _)| level >= DISK_COPY_LEVEL);
-    let old_key = has_disk_copy.then(|| new_recovery_key(&cluster, "recovery.key"));
-    let copy_goes_on = |cluster: &Joined| {
-        if has_disk_copy {
-            await_disk_copy(cluster);
-        }
-    };
+    let (key, _) = new_recovery_key(&cluster, "recovery.key");
     let busy = Busy::start(&client, BUCKET, "upgrade");
     block_in_place(|| {
         busy.after(20);
-        copy_goes_on(&cluster);
+        await_disk_copy(&cluster);
         cluster.commands_become(&newer);
         assert!(is_whole(&cluster));
         let checked = cluster.attempt(&["policy", "check"]).unwrap();
@@ -148,16 +130,14 @@ async fn servers_of_two_builds_work_as_one_cluster() {
             (2, &newer),
         ];
         for (at, program) in steps {
-            match levels(&cluster) {
-                None => refused(&cluster, &["metadata", "raise"], ""),
-                Some((level, highest)) if level < highest => {
-                    refused(&cluster, &["metadata", "raise", &highest.to_string()], "");
-                }
-                Some(_) => {}
+            let (level, highest) = levels(&cluster);
+            if level < highest {
+                let raise = ["metadata", "raise", &highest.to_string()];
+                refused(&cluster, &raise, "");
             }
             cluster.restart_as(at, program).unwrap();
             busy.after(20);
-            copy_goes_on(&cluster);
+            await_disk_copy(&cluster);
         }
     });
 
@@ -180,24 +160,15 @@ async fn servers_of_two_builds_work_as_one_cluster() {
     block_in_place(|| {
         upgrade(&mut cluster.gateway, &newer);
         cluster.find_gateway().unwrap();
-        let (level, highest) = levels(&cluster).unwrap();
-        let other_cut = recode(if is_even { "segments" } else { "even" });
-        let later: [(u64, &[&str]); 3] = [
-            (EVEN_CUT_LEVEL, &other_cut),
-            (2, &["metadata", "audit"]),
-            (4, &["metadata", "time", "add", "3d", "--reason", "moved"]),
-        ];
-        for (_, command) in later.iter().filter(|(from, _)| level < *from) {
-            refused(&cluster, command, "feature level");
-        }
+        let (_, highest) = levels(&cluster);
         refused(
             &cluster,
             &["metadata", "raise", "99"],
             "knows no level above",
         );
         cluster.command(&["metadata", "raise"]).unwrap();
-        assert_eq!(levels(&cluster), Some((highest, highest)));
-        cluster.command(&other_cut).unwrap();
+        assert_eq!(levels(&cluster), (highest, highest));
+        cluster.command(&recode("segments")).unwrap();
         wait_until("the rows are compared", SOON, || {
             let audit = cluster.attempt(&["metadata", "audit", "--json"]).unwrap();
             audit.status.success()
@@ -206,10 +177,9 @@ async fn servers_of_two_builds_work_as_one_cluster() {
                     .count()
                     == 3
         });
-        copy_goes_on(&cluster);
-        let (key, _) = old_key.unwrap_or_else(|| new_recovery_key(&cluster, "recovery.key"));
-        for backup in back_up(&cluster, "new").iter().chain(&old_backup) {
-            rehearse(&cluster, backup, ["--recovery-key", &key]).unwrap();
+        await_disk_copy(&cluster);
+        for backup in [back_up(&cluster, "new"), old_backup] {
+            rehearse(&cluster, &backup, ["--recovery-key", &key]).unwrap();
         }
         busy.after(20);
     });

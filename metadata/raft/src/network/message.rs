@@ -309,7 +309,7 @@ pub(crate) struct ServerCondition {
     pub(crate) room: bool,
     /// Its wall clock.
     pub(crate) wall: WallTime,
-    /// The last entry that it has applied. `None` from earlier builds, and while it waits for what it has lost.
+    /// The last entry that it has applied. `None` while it waits for what it has lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) applied: Option<u64>,
     /// Present if it has lost its state: it needs a snapshot that reaches this entry.
@@ -320,7 +320,7 @@ pub(crate) struct ServerCondition {
     pub(crate) anew: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) row_cache: Option<messages::row_cache::RowCacheState>,
-    /// `None` from earlier builds, and while it waits for what it has lost.
+    /// `None` while it waits for what it has lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) standing: Option<Standing>,
     /// Rises while it receives, verifies or loads another server's snapshot.

@@ -2,13 +2,11 @@
 //! no use to a quorum.
 
 use crate::node::RaftNode;
-use crate::peers::members::entries_behind;
 use disk::WriteTimer;
 use futures::future::{BoxFuture, join_all};
 use messages::admin::MetadataMember;
 use messages::checkup::{ReplicaCheck, ReplicaProgress};
 use messages::trouble::Vitals;
-use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -86,7 +84,7 @@ impl RaftNode {
             .condition(deadline.saturating_duration_since(Instant::now()))
             .await
         {
-            let applied = condition.applied.unwrap_or_else(|| self.stored_by(id));
+            let applied = condition.applied.unwrap_or(0);
             check.full = !condition.room;
             check.trail_full = condition.standing.as_ref().is_some_and(|it| it.trail_full);
             check.state = match (condition.lost(), wanted.saturating_sub(applied)) {
@@ -102,15 +100,5 @@ impl RaftNode {
             sleep(POLL_INTERVAL).await;
         }
         check
-    }
-
-    /// The last entry that a server has acknowledged. Earlier builds do not say what they have applied.
-    fn stored_by(&self, id: u64) -> u64 {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        metrics
-            .last_log_index
-            .unwrap_or(0)
-            .saturating_sub(entries_behind(&metrics, id))
     }
 }

@@ -11,7 +11,7 @@ use crate::storage::snapshot::{ResumePoint, SnapshotError, SnapshotFile, Snapsho
 use crate::type_config::{StoredVote, TypeConfig, Vote};
 use openraft::errors::{NetworkError, RPCError, StreamingError, Unreachable};
 use openraft::raft::SnapshotResponse;
-use rpc::{PartWriter, StatusCode};
+use rpc::PartWriter;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use types::codec;
@@ -46,7 +46,7 @@ struct Upload<'a> {
     rows: Option<&'a str>,
     file: &'a FrameFile,
     /// As [`WireLink::received`] says.
-    has: Option<u64>,
+    has: u64,
 }
 
 impl WireLink {
@@ -83,8 +83,7 @@ impl WireLink {
                 of,
                 rows: None,
                 file: &of.frames,
-                // A waiting peer of an older build does not answer this, and starts from the beginning.
-                has: self.received(&of.frames).await.unwrap_or(None),
+                has: self.received(&of.frames).await?,
             };
             self.upload(upload).await
         };
@@ -133,14 +132,11 @@ impl WireLink {
         Ok(())
     }
 
-    /// How many parts of a file the peer has. `None`: the peer runs an older build, and always starts from the beginning.
-    async fn received(&self, file: &FrameFile) -> Result<Option<u64>, RPCError<TypeConfig>> {
+    /// How many parts of a file the peer has.
+    async fn received(&self, file: &FrameFile) -> Result<u64, RPCError<TypeConfig>> {
         let body = rpc::full_body(codec::encode(&SnapshotFileId(file.id().0)));
         let called = self.call(RECEIVED_PATH, body, RECEIVED_WITHIN).await;
-        let has = called.and_then(|(status, answer)| match status {
-            StatusCode::NOT_FOUND => Ok(None),
-            status => answered(status, &answer).map(Some),
-        });
+        let has = called.and_then(|(status, answer)| answered(status, &answer));
         has.map_err(|error| Unreachable::new(&error).into())
     }
 
@@ -170,11 +166,8 @@ impl Upload<'_> {
             parts.send(preface).await?;
         }
         let mut pieces = SnapshotParts::of(self.file).await?;
-        let mut skip = self.has.unwrap_or(0);
-        if let Some(with) = self.has {
-            let of = self.file.id();
-            parts.send(&ResumePoint { of, with }.encode()).await?;
-        }
+        let (of, with, mut skip) = (self.file.id(), self.has, self.has);
+        parts.send(&ResumePoint { of, with }.encode()).await?;
         if skip > 0 {
             tracing::info!(
                 parts = skip,
