@@ -23,7 +23,7 @@ def enter(folder: Path) -> None:
 
 def deploy(program: Path, template: Path) -> None:
     sites = [Site(name, program, print) for name in "ab"]
-    sites[0].first_level = "9"
+    sites[0].first_level = "10"
     set_up(sites)
     for site, other in (sites, sites[::-1]):
         _must(site.both(introduction(other.name)))

@@ -72,7 +72,11 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
         # The cluster keeps the old shards of a recoding only for a backup that it sees.
         shutil.copytree(cluster.folder / "kept/backup", cluster.folder / METADATA[0] / BACKUP)
     start(cluster, *SERVERS)
-    assert cluster.json("metadata", "level")["level"] == expected["level"]
+    assert cluster.json("metadata", "level")["level"] == max(expected["level"], 10)
+    kept = list(cluster.folder.glob(f"*/backups/scheduled-level-{expected['level']}-*"))
+    assert bool(kept) == (expected["level"] < 10)
+    for backup in kept:
+        cluster.run("metadata", "rehearse", "--backup", backup, "--keys", "kept/keys")
     assert cluster.json("settings")["settings"]["backup_hours"]["value"] == 24
     rows_are_equal(cluster)
     is_answered(cluster, answers)
@@ -285,7 +289,6 @@ def write(cluster: Cluster, expected: dict) -> list[dict]:
     parts = [{"PartNumber": 1, "ETag": part["ETag"]}, upload["part"]]
     s3.complete_multipart_upload(**upload["name"], MultipartUpload={"Parts": parts})
     bodies = {"unfinished": first + content("unfinished", upload["length"])}
-    # A cluster of level 6 has no versions until its level is raised.
     s3.put_bucket_versioning(Bucket="uploads", VersioningConfiguration={"Status": "Enabled"})
     for key, length in (("new inline", 100), ("new coded", 100_000)):
         bodies[key] = content(key, length)

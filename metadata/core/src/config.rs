@@ -26,7 +26,7 @@ pub struct ServerConfig {
     /// Gateways spread their reads over all servers once calls at the leader find so many other reads under way. 0:
     /// always.
     pub busy_from: usize,
-    /// The feature level of a new cluster. Tests lower it, to get the rows of an earlier release.
+    /// The feature level of a new cluster. Tests lower it to that of the previous release.
     pub first_level: u32,
 }
 

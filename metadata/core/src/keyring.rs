@@ -5,8 +5,7 @@
 //! here and are not kept. Keys are only stored or sent wrapped, and never printed. The one exception is the data key
 //! that a gateway gets for its request.
 //!
-//! From feature level 7 on each value is sealed under a key of its own, so no key here wears out
-//! (`seal::SUITE_ITEM_KEYS`). KEKs that were opened before are opened again at that point.
+//! Each value is sealed under a key of its own, so no key here wears out (`seal::SUITE_ITEM_KEYS`).
 
 pub mod accounts;
 mod bucket;
@@ -21,7 +20,6 @@ mod trail_keys;
 
 use bytes::Bytes;
 use messages::accounts::AccessKeySecret;
-use metadata_state::feature_level;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use seal::access_key::{self, AccessKeyContext, AccountKey, PolicyContext};
 use seal::{Kek, Provider, RingKey, wrap};
@@ -53,12 +51,7 @@ pub struct Keyring {
     unsealed: Mutex<UnsealedKeys>,
 }
 
-#[derive(Default)]
-struct UnsealedKeys {
-    keks: HashMap<(BucketId, u32), Arc<BucketKey>>,
-    /// The feature level that they seal for.
-    level: u32,
-}
+type UnsealedKeys = HashMap<(BucketId, u32), Arc<BucketKey>>;
 
 /// The ring keys, with what is derived from them.
 struct RingKeys {
@@ -133,27 +126,9 @@ impl Keyring {
         self.rings.read()
     }
 
-    /// Learns that the state has at least this feature level, which decides how new values are sealed.
-    pub fn note_level(&self, level: u32) {
-        let mut unsealed = self.unsealed();
-        if level > unsealed.level {
-            unsealed.level = level;
-            unsealed.keks.clear();
-        }
-    }
-
-    /// Whether each value is sealed under a key of its own.
-    pub fn seals_apart(&self) -> bool {
-        self.unsealed().level >= feature_level::SEALED_APART
-    }
-
     /// The ring key for new values.
     fn current(&self) -> RingKey {
-        let ring = self.rings().used().clone();
-        match self.seals_apart() {
-            true => ring.with_item_keys(),
-            false => ring,
-        }
+        self.rings().used().clone().with_item_keys()
     }
 
     fn unsealed(&self) -> MutexGuard<'_, UnsealedKeys> {
@@ -168,7 +143,7 @@ impl Keyring {
 
     /// A bucket's key, if it is already open.
     pub fn cached_key(&self, bucket: BucketId, version: u32) -> Option<Arc<BucketKey>> {
-        self.unsealed().keks.get(&(bucket, version)).cloned()
+        self.unsealed().get(&(bucket, version)).cloned()
     }
 
     /// Opens a bucket's key, and keeps it.
@@ -181,20 +156,9 @@ impl Keyring {
         version: u32,
         wrapped: &[u8],
     ) -> Result<Arc<BucketKey>, KeyError> {
-        let kek = self.unwrap(bucket, version, wrapped)?;
-        // Locked until the key is kept, so that no key stays that seals as before the level rose.
-        let mut unsealed = self.unsealed();
-        let kek = match unsealed.level >= feature_level::SEALED_APART {
-            true => kek.with_item_keys(),
-            false => kek,
-        };
-        let key = Arc::new(BucketKey::new(
-            self.provider.clone(),
-            bucket,
-            kek,
-            unsealed.level,
-        ));
-        unsealed.keks.insert((bucket, version), key.clone());
+        let kek = self.unwrap(bucket, version, wrapped)?.with_item_keys();
+        let key = Arc::new(BucketKey::new(self.provider.clone(), bucket, kek));
+        self.unsealed().insert((bucket, version), key.clone());
         Ok(key)
     }
 
@@ -308,11 +272,11 @@ impl Keyring {
 
     /// Drops a version of a bucket's key.
     pub fn forget(&self, bucket: BucketId, version: u32) {
-        self.unsealed().keks.remove(&(bucket, version));
+        self.unsealed().remove(&(bucket, version));
     }
 
     /// Drops all bucket keys. They are opened again when they are needed.
     pub fn forget_all(&self) {
-        self.unsealed().keks.clear();
+        self.unsealed().clear();
     }
 }

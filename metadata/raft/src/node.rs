@@ -246,7 +246,7 @@ impl RaftNode {
         });
         let node = Self {
             id,
-            proposer: Proposer::new(raft.clone(), &store, config.patience),
+            proposer: Proposer::new(raft.clone(), config.patience),
             raft,
             auditor: Arc::clone(&auditor),
             election: config.election,

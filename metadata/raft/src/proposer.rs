@@ -12,13 +12,10 @@ use crate::replicated_log::LogError;
 use crate::state_machine::RaftHandle;
 use crate::type_config::{EncodedProposal, TypeConfig};
 use metadata_state::command::{BatchedCommand, Command, NamespaceCommand, Proposal};
-use metadata_state::feature_level;
 use metadata_state::reply::Reply;
-use metadata_state::store::Store;
 use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use parking_lot::{Mutex, MutexGuard};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use types::background::essential;
@@ -37,11 +34,7 @@ type Answer = Result<Reply, LogError>;
 
 pub(crate) struct Proposer {
     raft: RaftHandle,
-    /// Weak, so that a batch under way does not keep the store of a stopped server open.
-    store: Weak<Store>,
     patience: Duration,
-    /// A feature level is never lowered.
-    may_batch: AtomicBool,
     singles: Semaphore,
     batches: Mutex<Batches>,
 }
@@ -59,12 +52,10 @@ struct Batch {
 }
 
 impl Proposer {
-    pub(crate) fn new(raft: RaftHandle, store: &Arc<Store>, patience: Duration) -> Arc<Self> {
+    pub(crate) fn new(raft: RaftHandle, patience: Duration) -> Arc<Self> {
         Arc::new(Self {
             raft,
-            store: Arc::downgrade(store),
             patience,
-            may_batch: AtomicBool::new(false),
             singles: Semaphore::new(SINGLE_ENTRIES),
             batches: Mutex::default(),
         })
@@ -85,21 +76,11 @@ impl Proposer {
         // A batch under way shows load. An entry for one command would then only delay the next batch.
         let is_quiet = self.batches().under_way == 0;
         let single = is_quiet.then(|| self.singles.try_acquire().ok()).flatten();
-        if single.is_some() || !self.may_batch() {
+        if single.is_some() {
             return self.write(encoded).await;
         }
         let answered = self.enqueue(BatchedCommand { wall, command }, bytes);
         answered.await.unwrap_or(Err(LogError::Stopped))
-    }
-
-    fn may_batch(&self) -> bool {
-        if !self.may_batch.load(Ordering::Relaxed)
-            && let Some(store) = self.store.upgrade()
-            && feature_level::of_namespace(&*store).is_ok_and(|it| it >= feature_level::BATCHES)
-        {
-            self.may_batch.store(true, Ordering::Relaxed);
-        }
-        self.may_batch.load(Ordering::Relaxed)
     }
 
     fn enqueue(

@@ -163,7 +163,7 @@ pub const OWN_KEYS: u32 = 8;
 /// Tokens of sessions are sealed under keys of their own.
 pub const TOKEN_KEYS: u32 = 8;
 /// A commit may name the state that its bucket must have.
-pub const BUCKET_FENCES: u32 = messages::metadata::BucketFence::FEATURE_LEVEL;
+pub const BUCKET_FENCES: u32 = 8;
 /// The layout follows the cluster by itself, and drains have a last resort.
 pub const AUTOMATIC_LAYOUT: u32 = 8;
 /// Commands may share an entry of the log.
@@ -185,7 +185,7 @@ pub const EVENTS: u32 = 8;
 /// Gateways spread their reads over all metadata servers, and some of those may only read.
 pub const READERS: u32 = 8;
 /// Stored blobs may get another profile.
-pub const RECODING: u32 = messages::recoding::FEATURE_LEVEL;
+pub const RECODING: u32 = 8;
 /// Disks may be spinning, and objects may have a storage class.
 pub const STORAGE_CLASSES: u32 = 8;
 /// The rotation of a bucket's key records how far it has come.
@@ -197,13 +197,13 @@ pub const INTACT_KEYS: u32 = 8;
 /// A lease notes the length of its longest run.
 pub const LONGEST_RUNS: u32 = 8;
 /// Data set versions have random identities, and may have descriptions.
-pub const DESCRIPTIONS: u32 = messages::metadata::DatasetDescription::FEATURE_LEVEL;
+pub const DESCRIPTIONS: u32 = 8;
 /// Objects keep what their uploaders declare, and are listed with their digests.
-pub const DIGESTS: u32 = messages::metadata::DigestPage::FEATURE_LEVEL;
+pub const DIGESTS: u32 = 8;
 /// Changes are indexed; there may be sites, transfers, mirrors and erased records.
-pub const TRANSFERS: u32 = messages::metadata::TRANSFER_LEVEL;
+pub const TRANSFERS: u32 = 8;
 /// Erasures name exact object versions, and sites answer requests to erase.
-pub const EXACT_ERASURES: u32 = messages::metadata::EXACT_ERASURE_LEVEL;
+pub const EXACT_ERASURES: u32 = 9;
 /// Mirrors do not go back unasked, and keep all replaced objects. Replication may leave objects out.
 pub const GUARDED_MIRRORS: u32 = 9;
 /// It is recorded when disks and servers were away, so that those that flap are found.
@@ -229,11 +229,11 @@ pub const WIDE_ERASURES: u32 = 10;
 /// Buckets count their erasures.
 pub const ERASURE_COUNTS: u32 = 10;
 /// A destruction may have a list of records.
-pub const TAKEDOWN_LISTS: u32 = messages::takedown::LIST_LEVEL;
+pub const TAKEDOWN_LISTS: u32 = 10;
 /// Rows of the namespace have numbers in place of frequent names.
 pub const COMPACT_ROWS: u32 = 10;
 /// Small blobs may be cut evenly.
-pub const EVEN_SHARDS: u32 = types::profile::Cut::FEATURE_LEVEL;
+pub const EVEN_SHARDS: u32 = 10;
 /// The catalogue of the copy on the disks may have several files.
 pub const LONG_CATALOGUES: u32 = 10;
 /// While many repairs are counted, the status has the last count.

@@ -4,7 +4,7 @@
 //! released server gets an entry that it cannot apply. `feature_levels.txt` gives every command, table and feature its
 //! level, and is compared with the sources. Whether a command refuses to run below its level is for its own test to show.
 
-use crate::feature_level::{self, KNOWN};
+use crate::feature_level::{KNOWN, SERVED};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -43,18 +43,57 @@ fn released_levels_are_frozen() {
             assert_eq!(value, level, "{item}");
         }
     }
-    // These have their value from the crate `messages`.
-    let borrowed = [
-        feature_level::BUCKET_FENCES,
-        feature_level::RECODING,
-        feature_level::DESCRIPTIONS,
-        feature_level::DIGESTS,
-        feature_level::TRANSFERS,
-    ];
-    assert_eq!(borrowed, [8; 5]);
-    assert_eq!(feature_level::EXACT_ERASURES, 9);
-    assert_eq!(feature_level::TAKEDOWN_LISTS, 10);
-    assert_eq!(feature_level::EVEN_SHARDS, 10);
+}
+
+/// Below the level at which servers serve, only this crate tells levels apart. Tests may feed it commands of any level.
+#[test]
+fn no_other_crate_knows_a_level_that_is_not_served() {
+    let old = listed().filter(|(level, _)| *level <= SERVED);
+    let old = old.filter_map(|(_, item)| item.strip_prefix("feature ")?.split(' ').next());
+    let old = BTreeSet::from_iter(old.filter(|name| *name != "FIRST"));
+    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let (mut left, mut read) = (vec![own.ancestors().nth(2).unwrap().to_owned()], 0);
+    while let Some(path) = left.pop() {
+        let name = path.file_name().unwrap().to_string_lossy();
+        if path == own || name.starts_with('.') || ["target", "tests"].contains(&&*name) {
+            continue;
+        }
+        if path.is_dir() {
+            left.extend(fs::read_dir(&path).unwrap().map(|it| it.unwrap().path()));
+        } else if name.ends_with(".rs") {
+            let found = old_levels(&fs::read_to_string(&path).unwrap(), &old);
+            assert!(found.is_empty(), "{}: {found:?}", path.display());
+            read += 1;
+        }
+    }
+    assert!(read > 500, "{read}");
+    for line in [
+        "use state::feature_level::{KNOWN,\n AUDITS};",
+        "level < feature_level::AUDITS",
+        "const OWN_LEVEL: u32 = 10;",
+        "core.require_level(7)",
+    ] {
+        assert_eq!(old_levels(line, &old).len(), 1, "{line}");
+    }
+}
+
+/// Names of such levels, and numbers that stand for them.
+fn old_levels(source: &str, old: &BTreeSet<&str>) -> Vec<String> {
+    let is_apart = |it: char| !it.is_alphanumeric() && it != '_';
+    let after = |start: &'static str| source.split(start).skip(1);
+    let named = after("feature_level::").flat_map(|rest| {
+        let end = match rest.starts_with('{') {
+            true => rest.find('}'),
+            false => rest.find(is_apart),
+        };
+        rest[..end.unwrap_or(rest.len())].split(is_apart)
+    });
+    let numbered = ["_LEVEL: u32 = ", "require_level(", "has_feature_level("];
+    let numbered = numbered.into_iter().flat_map(after);
+    let numbered = numbered.filter_map(|rest| rest.split(is_apart).next());
+    let numbered = numbered.filter(|it| it.parse().is_ok_and(|level: u32| level <= SERVED));
+    let found = named.filter(|it| old.contains(it)).chain(numbered);
+    found.map(str::to_owned).collect()
 }
 
 fn listed() -> impl Iterator<Item = (u32, &'static str)> {

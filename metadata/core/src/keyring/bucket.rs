@@ -7,7 +7,6 @@ use super::KeyError;
 use super::sealed_values::{PartFacts, UploadFacts};
 use bytes::Bytes;
 use messages::metadata::{BucketSetting, DatasetDescription, DatasetIdentity, Tags};
-use metadata_state::feature_level;
 use metadata_state::queries::stale_rows::ResealPosition;
 use metadata_state::tables::{ManifestEntry, ManifestRow};
 use seal::key::random_data_key;
@@ -32,18 +31,16 @@ pub struct BucketKey {
     kek: Kek,
     row: RowKey,
     manifest: ManifestKey,
-    is_compact: bool,
 }
 
 impl BucketKey {
-    pub(super) fn new(provider: Arc<dyn Provider>, bucket: BucketId, kek: Kek, level: u32) -> Self {
+    pub(super) fn new(provider: Arc<dyn Provider>, bucket: BucketId, kek: Kek) -> Self {
         Self {
             provider,
             bucket,
             row: RowKey::derive(&kek),
             manifest: ManifestKey::derive(&kek),
             kek,
-            is_compact: level >= feature_level::COMPACT_ROWS,
         }
     }
 
@@ -315,10 +312,7 @@ impl BucketKey {
         value: &T,
     ) -> Bytes {
         let context = self.context(kind, key, version);
-        let mut plain = codec::encode(value);
-        if self.is_compact {
-            plain = codec::compact(&plain);
-        }
+        let plain = codec::compact(&codec::encode(value));
         row::seal_row(&*self.provider, &self.row, &context, &plain)
     }
 

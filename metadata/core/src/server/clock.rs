@@ -9,7 +9,6 @@ use crate::errors::unexpected_reply;
 use jobs::{Failure, Job, Outcome, Turn};
 use metadata_raft::time::millis;
 use metadata_state::command::{Command, Tick};
-use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::tables::CLOCK;
 use std::sync::Arc;
@@ -44,17 +43,7 @@ impl Job<Core> for Clock {
 }
 
 async fn first_reading(core: &Core) -> Result<ClockReading, Failure> {
-    let read = core.read(|store| Ok((CLOCK.get(store, &())?, feature_level::of_namespace(store)?)));
-    let (clock, level) = read.await?;
-    // An earlier leader may have raised it.
-    core.keyring.note_level(level);
-    // Cluster time that has never moved means a new cluster.
-    if clock.is_none() {
-        core.raise_level_to(core.config.first_level).await?;
-        if level < core.config.first_level {
-            core.jobs.wake_all();
-        }
-    }
+    let clock = core.read(|store| CLOCK.get(store, &())).await?;
     Ok(ClockReading {
         cluster_ms: clock.unwrap_or_default().now_ms,
         at: Instant::now(),

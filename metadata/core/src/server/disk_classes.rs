@@ -5,13 +5,12 @@
 use super::Core;
 use crate::known_settings::KnownSettings;
 use messages::metadata::MetadataError;
-use metadata_state::feature_level;
 use metadata_state::placement::disk_weights::is_fallback;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{GROUPS, LAYOUTS};
 use std::sync::Arc;
+use types::Profile;
 use types::profile::DiskClass;
-use types::{Attributes, Profile, StorageClass};
 
 impl Core {
     /// The profile of buckets that name none. They are on flash, if flash has groups.
@@ -48,16 +47,7 @@ impl Core {
             .await
     }
 
-    /// Refuses a storage class while the feature level allows builds that would drop it.
-    pub async fn require_class_level(&self, attributes: &Attributes) -> Result<(), MetadataError> {
-        match attributes.storage_class {
-            StorageClass::Standard => Ok(()),
-            _ => self.require_level(feature_level::STORAGE_CLASSES).await,
-        }
-    }
-
     pub async fn class_profiles(&self) -> Result<Vec<Profile>, MetadataError> {
-        self.require_level(feature_level::STORAGE_CLASSES).await?;
         self.profiles_in_use().await
     }
 }

@@ -1,13 +1,11 @@
 //! The log of events.
 //!
-//! Recording never fails a caller: an event that cannot be written is only in the server's own log. Below its feature
-//! level there is no log of events.
+//! Recording never fails a caller: an event that cannot be written is only in the server's own log.
 
 use super::Core;
 use messages::events::{Event, EventKind, LoggedEvent, MAX_LISTED_EVENTS};
 use messages::metadata::MetadataError;
 use metadata_state::command::ClusterCommand;
-use metadata_state::feature_level;
 use metadata_state::tables::{Descending, EVENTS, TableKey};
 use std::time::Duration;
 
@@ -22,14 +20,8 @@ impl Core {
     }
 
     pub async fn append_event(&self, event: Event) {
-        let recorded = async {
-            if self.read(feature_level::of_cluster).await? < feature_level::EVENTS {
-                return Ok(());
-            }
-            let (events, states) = (vec![event.clone()], Vec::new());
-            let command = ClusterCommand::RecordEvents { events, states };
-            self.propose_cluster_change(command).await
-        };
+        let (events, states) = (vec![event.clone()], Vec::new());
+        let recorded = self.propose_cluster_change(ClusterCommand::RecordEvents { events, states });
         let recorded = tokio::time::timeout(RECORD_TIMEOUT, recorded).await;
         if !matches!(recorded, Ok(Ok(()))) {
             let Event { text, operator, .. } = event;
@@ -40,7 +32,7 @@ impl Core {
     /// Up to `most` events with numbers below `before`, the newest first.
     ///
     /// # Errors
-    /// When `most` is too high, the feature level is too low, or the service does not answer.
+    /// When `most` is too high, or the service does not answer.
     pub async fn events(
         &self,
         before: Option<u64>,
@@ -50,7 +42,6 @@ impl Core {
             let text = format!("{most} events in one answer; {MAX_LISTED_EVENTS} are allowed");
             return Err(MetadataError::Malformed(text));
         }
-        self.require_level(feature_level::EVENTS).await?;
         let newest = before.map_or(u64::MAX, |before| before.saturating_sub(1));
         self.read(move |store| {
             let rows = EVENTS.range(store, &Descending(newest).bytes(), &Descending(0).bytes());

@@ -5,7 +5,6 @@ use crate::errors::unexpected_reply;
 use messages::labels::{GuardedChange, LabelLoad};
 use messages::metadata::MetadataError;
 use metadata_state::command::{ClusterCommand, Command, LabelWord};
-use metadata_state::feature_level;
 use metadata_state::queries::label_names::label_change;
 use metadata_state::reply::Reply;
 use metadata_state::tables::LABEL_NAMES;
@@ -48,10 +47,6 @@ impl Core {
         entries: Vec<LabelEntry>,
     ) -> Result<LabelLoad, MetadataError> {
         let words = checked_words(&entries)?;
-        // A server of an earlier build could no longer read the log.
-        if self.read(feature_level::of_cluster).await? < feature_level::LABEL_NAMES {
-            return Err(MetadataError::LevelTooLow(feature_level::LABEL_NAMES));
-        }
         let load = ClusterCommand::NameLabels { by, entries, words };
         match self.propose(Command::Cluster(load)).await? {
             Reply::Done => {

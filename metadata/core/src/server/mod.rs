@@ -47,6 +47,8 @@ pub struct Core {
     reads: RowReads,
     /// The highest feature level that was read. A level never falls.
     known_level: AtomicU32,
+    /// Why older data is not raised yet.
+    raise_waits_for: Mutex<Option<String>>,
     clock: Mutex<Option<ClockReading>>,
     credentials: OnceLock<Credentials>,
 }
@@ -65,11 +67,14 @@ impl Core {
             jobs: Jobs::default(),
             reads: RowReads::default(),
             known_level: AtomicU32::new(0),
+            raise_waits_for: Mutex::default(),
             clock: Mutex::default(),
             credentials: OnceLock::new(),
         });
         let schedule = Schedule::every(Duration::from_secs(1));
         core.lead("cluster time", schedule, &core, Clock::default);
+        let serving = Self::await_serving(Arc::downgrade(&core));
+        core.jobs.run_beside("start of the jobs", Box::pin(serving));
         core
     }
 
@@ -101,6 +106,14 @@ impl Core {
 
     /// Proposes a command. A refusal is returned as a reply.
     pub async fn propose_raw(&self, command: Command) -> Result<Reply, MetadataError> {
+        if !self.is_serving() {
+            // On the heap, because each proposal would otherwise have room for it.
+            Box::pin(self.require_serving()).await?;
+        }
+        self.propose_at_any_level(command).await
+    }
+
+    async fn propose_at_any_level(&self, command: Command) -> Result<Reply, MetadataError> {
         let wall = self.log.wall_now();
         let proposal = Proposal { wall, command };
         self.log.propose(proposal).await.map_err(unavailable)
@@ -125,7 +138,7 @@ impl Core {
 impl Leader for Core {
     fn term(&self) -> Option<u64> {
         let term = || self.raft_node().map_or(0, |node| node.leadership().term);
-        self.log.leads().then(term)
+        (self.log.leads() && self.is_serving()).then(term)
     }
 }
 

@@ -26,7 +26,7 @@ use messages::metadata::WallTime;
 use messages::usage::WalkProgress;
 use metadata_state::command::{Command, Proposal};
 use metadata_state::feature_level;
-use metadata_state::reply::{Refusal, Reply};
+use metadata_state::reply::Reply;
 use metadata_state::store::{SLICE_BYTES, StoreError, VerificationStep};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -216,11 +216,6 @@ impl Auditor {
             wall: WallTime(0),
             command: Command::Audit,
         };
-        if feature_level::of_cluster(&*self.audits.store)
-            .is_ok_and(|level| level < feature_level::AUDITS)
-        {
-            return Err(LogError::Unavailable(Refusal::LevelTooLow.to_string()));
-        }
         let encoded = EncodedProposal(types::codec::encode(&proposal).into());
         let written = self.raft.client_write(encoded);
         let written = tokio::time::timeout(self.patience, written).await;

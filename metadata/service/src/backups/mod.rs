@@ -21,7 +21,7 @@ use messages::metadata::MetadataError;
 use messages::recoding::{BackupSpan, KeptBackup};
 use messages::recovery::{BackupCopyStatus, RecoveryStatus, ServerBackups};
 use metadata_raft::{BackupAttachments, BackupDescription, BackupError, ClusterHistory, RaftNode};
-use metadata_state::feature_level;
+use metadata_state::store::Store;
 use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY, RingRow};
 use parking_lot::Mutex;
 use seal::RingKey;
@@ -224,7 +224,8 @@ impl Backups {
         loop {
             let row = RING_KEY.get(&*self.member.node.applied_rows(), &());
             let row = row.map_err(|error| error.to_string())?.unwrap_or_default();
-            if !row.is_due() {
+            // Older data gets no new key before it has a backup.
+            if !row.is_due() || !self.member.server.core.is_serving() {
                 return Ok(ring_key_in_use(config, &row));
             }
             if Instant::now() > deadline {
@@ -269,20 +270,15 @@ impl Backups {
         })
     }
 
-    /// What a backup under this ring key has besides the rows. `None` below the feature level for that.
+    /// What a backup under this ring key has besides the rows.
     fn attachments(
         &self,
         config: &RegistrarConfig,
         ring: &RingKey,
-    ) -> Result<Option<BackupAttachments>, String> {
-        let read = self.member.applied(|rows| {
-            let level = feature_level::of_cluster(rows)?;
-            Ok((level, RECOVERY.get(rows, &())?, RING_KEY.get(rows, &())?))
-        });
-        let (level, recovery, ring_row) = read.map_err(|error| error.to_string())?;
-        if level < feature_level::RECOVERY_KEYS {
-            return Ok(None);
-        }
+    ) -> Result<BackupAttachments, String> {
+        let read = |rows: &Store| Ok((RECOVERY.get(rows, &())?, RING_KEY.get(rows, &())?));
+        let read = self.member.applied(read);
+        let (recovery, ring_row) = read.map_err(|error| error.to_string())?;
         let recovery = recovery.unwrap_or_default();
         // This server may still hold ring keys that a destruction is about to erase.
         let oldest = (recovery.oldest_ring).max(ring_row.unwrap_or_default().oldest);
@@ -290,12 +286,12 @@ impl Backups {
             let sealed = config.sealed_keys(&key, oldest, ring);
             sealed.map(|sealed| (key.id(), sealed))
         });
-        Ok(Some(BackupAttachments {
+        Ok(BackupAttachments {
             written: self.member.server.core.log.wall_now(),
             is_unreleased: self.may_hold_deletions(),
             settings: config.wrapped_settings(ring).into(),
             keys: keys.transpose()?,
-        }))
+        })
     }
 }
 
@@ -347,7 +343,7 @@ async fn write_folder(
     let backups = backups.upgrade().ok_or("the server stops")?;
     let ring = &backups.backup_ring(config).await?;
     // Before the snapshot, so that the rows are at least as new as the recovery key.
-    let attachments = backups.attachments(config, ring)?;
+    let attachments = Some(backups.attachments(config, ring)?);
     let node = Arc::clone(&backups.member.node);
     drop(backups);
     let provider = seal::provider::default();

@@ -53,7 +53,6 @@ use metadata_core::peer_calls::{
     RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
 use metadata_raft::{Network, RaftCallHandler};
-use metadata_state::feature_level;
 use parking_lot::Mutex;
 use rpc::{CallResponse, ChannelBinding, Request, Service, StatusCode, make_response};
 use std::sync::Arc;
@@ -258,7 +257,7 @@ async fn serve(
     if path == CERTIFICATES_PATH {
         let mut list = trust.current();
         if caller.role != Role::Metadata {
-            // Other servers admit no auditors, and their earlier builds could not read the list.
+            // Other servers admit no auditors.
             let holders = &mut list.admitted.holders;
             holders.retain(|holder| holder.role != CertificateRole::Auditor);
         }
@@ -307,11 +306,15 @@ async fn serve(
         // The last anchor of a former member vouches for the trail that it has handed over.
         return make_response(StatusCode::FORBIDDEN, "this server is no member");
     }
-    if caller.role == Role::Auditor
-        && let Err(error) = server.core.require_level(feature_level::AUDITORS).await
+    if !of_every_server
+        && path != admin_calls::levels::PATH
+        && !server.core.is_serving()
+        && let Err(error) = Box::pin(server.core.require_serving()).await
     {
-        // Below that level its certificate could not be revoked.
-        return make_response(StatusCode::OK, codec::encode(&Err::<(), _>(error)));
+        return match leads && !path.starts_with("/raft/") {
+            true => make_response(StatusCode::OK, codec::encode(&Err::<(), _>(error))),
+            false => misdirected(node.leadership()),
+        };
     }
     if path.starts_with("/raft/") {
         return match note_for_peer(server, path, body).await {

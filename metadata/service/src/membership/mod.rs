@@ -11,6 +11,7 @@ mod applied_rows;
 mod audit_default;
 mod enrolment;
 mod member_removal;
+mod raising;
 mod readers;
 mod readmission;
 mod server_names;
@@ -120,6 +121,8 @@ impl Registrar {
         jobs.start("lag of replication", seldom, &self.member, LagMetrics);
         let copy = keeper::follow(Arc::<Self>::downgrade(self));
         jobs.run_beside("copy on the data disks", Box::pin(copy));
+        let raise = Self::raise_older_data(Arc::downgrade(self));
+        jobs.run_beside("raise of older data", Box::pin(raise));
         self.keep_trails_on_disks();
         self.server().health.start_events();
     }

@@ -220,25 +220,13 @@ impl Registrar {
         let least = levels.known.values().flatten().min();
         let to = to.or(least.copied()).unwrap_or(feature_level::KNOWN);
         let behind = levels.known.iter().find(|(_, known)| **known < Some(to));
-        if let Some((node, known)) = behind {
-            let known = known.unwrap_or(feature_level::FIRST);
+        if let Some((node, Some(known))) = behind {
             let text = format!("{node} knows no level above {known}");
             return Err(MetadataError::MembersUnchanged(text));
         }
         if to > levels.level {
-            self.server().core.raise_level_to(to).await?;
-            tracing::warn!(
-                from = levels.level,
-                to,
-                "the cluster's feature level was raised"
-            );
+            self.raise(levels.level, to).await?;
             levels.level = to;
-            if let Err(error) = self.server().fleet.complete_groups().await {
-                tracing::warn!(%error, "no groups were laid out for when a server is offline: create groups again");
-            }
-            if let Err(error) = self.audit_by_default().await {
-                tracing::warn!(?error, "the audit is not on yet; a job tries again");
-            }
         }
         Ok(levels)
     }

@@ -29,6 +29,11 @@ pub(super) async fn bootstrap(
         let Some(leader) = servers.leader().await? else {
             return Ok(());
         };
+        if leader.replica.server().core.older_level().await.is_ok_and(|it| it.is_some()) {
+            // The server writes a backup and raises the level, or logs what it waits for.
+            tokio::time::sleep(POLL_INTERVAL).await;
+            continue;
+        }
         let steps = async {
             let leader = &leader.replica;
             // Servers that have joined may run another build.

@@ -32,6 +32,9 @@ use host::shutdown_signal::ShutdownSignal;
 use host::stdout::write_endpoints;
 use jobs::Jobs;
 use machine::Machine;
+use messages::MetadataService;
+use messages::metadata::MetadataError;
+use metadata::feature_level::SERVED;
 use metadata::Pace;
 use parking_lot::Mutex;
 use rpc::bulk::PoolLimits;
@@ -424,6 +427,7 @@ impl RunningGateway {
         // Before anything is counted: counters that exist earlier are never shown.
         let metrics = MetricsRecorder::install();
         let table = wait_for_group_table(&servers).await;
+        refuse_older_cluster(&servers).await?;
         let process = &config.process;
         let mut nodes = StorageNodes::new(
             process.credentials.clone(),
@@ -578,6 +582,22 @@ impl RunningGateway {
         self.part.stop().await;
         self.health.shutdown().await;
     }
+}
+
+/// Metadata servers of this build answer only once they serve. Those of an older version would ignore parts of calls.
+async fn refuse_older_cluster(servers: &RemoteMetadata) -> Result<()> {
+    let level = loop {
+        match MetadataService::feature_level(servers).await {
+            Err(MetadataError::Unavailable(_)) => _ = wait_for_group_table(servers).await,
+            level => break level.context("asking for the feature level")?,
+        }
+    };
+    if level < SERVED {
+        bail!(
+            "the metadata has feature level {level}, and this gateway needs {SERVED}; upgrade the metadata servers first"
+        );
+    }
+    Ok(())
 }
 
 #[cfg(test)]

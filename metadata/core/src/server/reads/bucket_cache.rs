@@ -12,7 +12,6 @@ use crate::errors::{missing_key, report_damaged};
 use crate::keyring::{BucketKey, Keyring};
 use crate::server::Core;
 use messages::metadata::{Bucket, DatasetIdentity, ListBuckets, MetadataError};
-use metadata_state::feature_level;
 use metadata_state::queries::buckets::buckets_named;
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::store::{RowChange, RowObserver, Store};
@@ -179,12 +178,9 @@ impl Core {
             return Ok(key);
         }
         let keys = self.keyring.clone();
-        let unseal = move |store: &Store| {
-            keys.note_level(feature_level::of_namespace(store)?);
-            match KEKS.get(store, &(bucket, version))? {
-                Some(row) => Ok(Ok(keys.unseal(bucket, version, &row.wrapped))),
-                None => Ok(Err(missing_key(store, bucket, version)?)),
-            }
+        let unseal = move |store: &Store| match KEKS.get(store, &(bucket, version))? {
+            Some(row) => Ok(Ok(keys.unseal(bucket, version, &row.wrapped))),
+            None => Ok(Err(missing_key(store, bucket, version)?)),
         };
         let key = self.read_to_keep(unseal).await??;
         key.map_err(|error| report_damaged("a bucket's key", bucket, error))
