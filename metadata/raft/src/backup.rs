@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! NAME/snapshot   like a server's own snapshot file, but sealed under the cluster's backup key (`seal::key`)
-//! NAME/rows-…     from feature level 8 on: the files that it names. Backups share them by hard links
-//! NAME/settings   from feature level 8 on: the settings of the server that wrote it
+//! NAME/rows-…     the files that it names. Backups share them by hard links
+//! NAME/settings   the settings of the server that wrote it
 //! NAME/keys       if there is a recovery key: the cluster's keys, sealed for it
 //! NAME/about      text: the cluster, the keys that open it, and the last log entry in the backup
 //! ```
@@ -118,7 +118,7 @@ pub enum BackupError {
     Log(#[from] LogOpenError),
 }
 
-/// What a backup has besides the rows, from feature level 8 on. The caller has sealed it.
+/// What a backup has besides the rows. The caller has sealed it.
 #[derive(Clone, Debug)]
 pub struct BackupAttachments {
     /// Now.

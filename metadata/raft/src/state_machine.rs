@@ -25,7 +25,7 @@ use crate::state_machine::audit_records::AuditRecords;
 use crate::storage::blocking::BlockingMode;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log::LogProgress;
-use crate::storage::snapshot::{RowChanges, SnapshotFile, SnapshotStore};
+use crate::storage::snapshot::{SnapshotFile, SnapshotStore};
 use crate::storage::throttle::RequestCounter;
 use crate::type_config::{
     AppliedMark, LogId, Membership, Payload, ProposalReply, SnapshotMeta, StoredMembership,
@@ -45,7 +45,7 @@ use persisting_builder::PersistingBuilder;
 use snapshot_builder::OnFull;
 use std::io;
 use std::sync::Arc;
-use tokio::sync::{Mutex, OwnedRwLockWriteGuard, RwLock, RwLockReadGuard, mpsc, watch};
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock, RwLockReadGuard, watch};
 
 /// A transaction ends once it has so many commands.
 const BATCH: usize = 256;
@@ -59,8 +59,6 @@ pub(crate) type OpenraftSnapshot =
 #[derive(Debug, Default)]
 pub(crate) struct ApplyLock {
     rows: Arc<RwLock<()>>,
-    /// Held while a batch is applied, and when a scan begins or ends, so that a scan has an exact entry.
-    changing: Mutex<ChangeListener>,
     /// The changes for the next snapshot.
     pub(crate) changed: changed_rows::ChangedRows,
     /// Where long work on rows runs.
@@ -70,9 +68,6 @@ pub(crate) struct ApplyLock {
     /// Times the commits of batches.
     pub(crate) timer: Arc<WriteTimer>,
 }
-
-/// Receives the changes of each batch in order, while a scan runs.
-type ChangeListener = Option<mpsc::Sender<RowChanges>>;
 
 impl ApplyLock {
     /// A lock for a server that runs long work in this mode.
@@ -94,30 +89,17 @@ impl ApplyLock {
         self.rows.read().await
     }
 
-    /// Commits a batch's changes with its mark, and sends them to a running scan. If the scan is behind, this waits for
-    /// it, but only after `answer` has sent the replies.
+    /// Commits a batch's changes with its mark.
     async fn commit(
         &self,
-        changing: &mut ChangeListener,
         store: &Store,
         changes: store::ChangeSet,
         mark: &AppliedMark,
-        answer: impl FnOnce(),
     ) -> Result<(), StoreError> {
         self.served.note();
-        let recorded = changing.is_some().then(|| changes.0.clone());
-        {
-            let _closed = self.write().await;
-            let _timed = self.timer.begin();
-            (self.changed).commit(store, changes, &types::codec::encode(mark))?;
-        }
-        answer();
-        if let (Some(recorded), Some(scan)) = (recorded, changing.as_ref())
-            && scan.send(recorded).await.is_err()
-        {
-            *changing = None;
-        }
-        Ok(())
+        let _closed = self.write().await;
+        let _timed = self.timer.begin();
+        (self.changed).commit(store, changes, &types::codec::encode(mark))
     }
 
     /// Takes the lock for writing. Nobody reads rows meanwhile.
@@ -240,8 +222,6 @@ impl StateMachine {
         self.wait_until_durable(index).await?;
         let mut waiting: Vec<(Option<ApplyResponder<TypeConfig>>, ProposalReply)> =
             Vec::with_capacity(batch.len());
-        let gate = Arc::clone(&self.gate);
-        let mut changing = gate.changing.lock().await;
         let mut mark = self.mark.clone();
         let changes = {
             let mut txn = self.store.begin();
@@ -252,15 +232,13 @@ impl StateMachine {
             }
             txn.into_changes()
         };
-        let answer = || {
-            for (responder, answer) in waiting {
-                if let Some(responder) = responder {
-                    responder.send(answer);
-                }
-            }
-        };
-        let committed = gate.commit(&mut changing, &self.store, changes, &mark, answer);
+        let committed = self.gate.commit(&self.store, changes, &mark);
         committed.await.map_err(io::Error::other)?;
+        for (responder, answer) in waiting {
+            if let Some(responder) = responder {
+                responder.send(answer);
+            }
+        }
         if audit {
             self.audits.note(index, self.store.running_digest());
         }
@@ -345,11 +323,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         if file.label.applied <= self.mark.applied {
             return Ok(());
         }
-        let gate = Arc::clone(&self.gate);
-        let mut changing = gate.changing.lock().await;
-        // A running scan has seen rows that no longer exist.
-        *changing = None;
-        let loaded = snapshot_loader::load(&self.store, &gate, &file).await;
+        let loaded = snapshot_loader::load(&self.store, &self.gate, &file).await;
         loaded.map_err(io::Error::other)?;
         feature_level::check_known(&*self.store).map_err(io::Error::other)?;
         let stored = snapshot_loader::mark_of(&self.store)?;

@@ -1,4 +1,4 @@
-//! Writes snapshots that consist of layers, as servers do from feature level 8 on.
+//! Writes snapshots that consist of layers.
 //!
 //! ```text
 //! the current snapshot                     what is read          what is written
@@ -20,7 +20,6 @@ use crate::storage::snapshot::{
 use crate::storage::throttle::Throttle;
 use crate::type_config::AppliedMark;
 use bytes::Bytes;
-use metadata_state::feature_level;
 use metadata_state::tables::RING_KEY;
 use std::io;
 use std::ops::Bound;
@@ -35,17 +34,12 @@ struct Moment {
 }
 
 impl RowSnapshotBuilder {
-    pub(super) async fn writes_layers(&self) -> io::Result<bool> {
-        let _open = self.gate.read_beside().await;
-        let level = feature_level::of_cluster(&*self.store).map_err(io::Error::other)?;
-        Ok(level >= feature_level::LAYERED_SNAPSHOTS)
-    }
-
-    /// Builds a snapshot once. The caller holds [`building`](crate::storage::snapshot::SnapshotStore::building).
-    pub(super) async fn attempt_layers(
+    /// Builds a snapshot once. `likely` rises to the number of bytes written.
+    pub(super) async fn attempt(
         &self,
         likely: &mut ByteCount,
     ) -> Result<Arc<SnapshotFile>, SnapshotError> {
+        let _building = self.snapshots.building.lock().await;
         let now = self.now().await?;
         let current = self.snapshots.current().await;
         let Some(current) = current else {

@@ -1,6 +1,6 @@
 //! Snapshots: this server's state at one log entry. Together with the log they are the only truth.
 //!
-//! From feature level 8 on, the file `snapshot` is a manifest that names immutable files of rows:
+//! The file `snapshot` is a manifest that names immutable files of rows:
 //!
 //! ```text
 //! manifest.rs       which files make up the state, and when they are due to be merged
@@ -9,7 +9,7 @@
 //! merge.rs          merges them
 //! ```
 //!
-//! Below that level, the file has all rows itself:
+//! A file of format version 1, which releases up to 0.2.0 wrote, has all rows itself:
 //!
 //! ```text
 //! header block | label | rows … | mutations … | trailer
@@ -19,15 +19,14 @@
 //!
 //! ```text
 //! L   `types::codec` of the label: last entry in the state, and the membership
-//!     (a server that scans its own rows leaves room for it, filled with zeros, since it knows the last entry only at the end)
+//!     (zeros may follow)
 //! R   rows in order of key:      (u32 length ‖ key ‖ u32 length ‖ value)*
 //! M   changes of rows that were already scanned, in order, between rows or after them:
 //!                                (u32 length ‖ key ‖ 0 | 1 ‖ u32 length ‖ value)*
 //! T   `types::codec` of the trailer: the counts, and SHA-256 over (u32 length ‖ frame)* before it
 //! ```
 //!
-//! The state at the label consists of all rows with all mutations applied. If a row changes before it is scanned, the
-//! scan sees the change. If it changes afterwards, the change is a mutation. Some changes are both.
+//! The state at the label consists of all rows with all mutations applied.
 //!
 //! Invariants: a file named `snapshot` is always complete and verified, because each file is written under another
 //! name, synced and read back before it is renamed. An older snapshot never replaces a newer one. [`VerifiedSnapshot`]
@@ -50,8 +49,7 @@ pub(crate) use manifest::{Layer, LayerEnd, Manifest, RowFileId};
 pub(crate) use merge::LayerMerger;
 pub(crate) use part_file::{SnapshotParts, SnapshotWriter};
 pub(crate) use parts::{
-    PART_BYTES, RowChange, RowChanges, change_bytes, decode_changes, decode_part, encode_mutations,
-    encode_rows, put_change,
+    PART_BYTES, RowChange, change_bytes, decode_changes, decode_part, encode_rows, put_change,
 };
 pub(crate) use receiver::{IncomingSnapshot, ResumePoint, SnapshotReceiver};
 pub(crate) use row_files::RowFiles;
@@ -229,4 +227,4 @@ fn label_of(piece: &[u8]) -> Result<AppliedMark, SnapshotError> {
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
-pub(crate) use tests::contents;
+pub(crate) use tests::{contents, encode_mutation};

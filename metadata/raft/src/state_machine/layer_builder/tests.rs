@@ -10,7 +10,7 @@ use crate::storage::blocking::BlockingMode;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::LogProgress;
-use crate::storage::snapshot::{CURRENT, LayerMerger, SnapshotStore, is_row_file};
+use crate::storage::snapshot::{CURRENT, LayerMerger, SnapshotStore, encode_rows, is_row_file};
 use crate::type_config::{LogPosition, StoredMembership};
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use disk::{BLOCK, Buffer, DiskIo};
@@ -59,10 +59,11 @@ impl Server {
         }
     }
 
-    /// At feature level 8, with rows of these numbers and no snapshot.
+    /// With rows of these numbers and no snapshot.
     async fn with_rows(count: u64) -> Self {
         let server = Self::on(SimDisk::new(count)).await;
-        let level = feature_level::LAYERED_SNAPSHOTS;
+        // The golden layers have this row.
+        let level = 8;
         server
             .commit(|txn| CLUSTER_LEVEL.put(txn, &(), &level))
             .await;
@@ -340,26 +341,18 @@ async fn a_destruction_makes_a_merge_due() {
     server.assert_whole().await;
 }
 
-/// Below feature level 8 a snapshot is one file of format version 1, as earlier builds read it.
+/// A snapshot of format version 1, which is one file, is followed by a new base.
 #[tokio::test]
-async fn the_format_follows_the_feature_level() {
+async fn layers_follow_a_single_file() {
     let server = Server::with_rows(30).await;
-    for (level, version) in [(7, 1_u32), (8, 2)] {
-        server
-            .commit(|txn| CLUSTER_LEVEL.put(txn, &(), &level))
-            .await;
-        server.snapshot().await.unwrap();
-        let header = server.disk.content(CURRENT).unwrap();
-        assert_eq!(
-            header[..12],
-            [&b"SRoomSna"[..], &version.to_be_bytes()].concat()
-        );
-        let has_rows = names(&server.disk)
-            .await
-            .iter()
-            .any(|name| is_row_file(name));
-        assert_eq!(has_rows, level == 8);
-    }
+    let RowSnapshotBuilder { store, snapshots, .. } = &server.builder;
+    let mut writer = snapshots.begin(&mark_of(store).unwrap()).await.unwrap();
+    writer.add(&encode_rows(&server.rows())).await.unwrap();
+    let single = snapshots.finish(writer).await.unwrap();
+    assert!(snapshots.publish(&single).await.unwrap().manifest.is_none());
+    server.change([0], [1]).await;
+    server.snapshot().await.unwrap();
+    assert_eq!(server.manifest().await.layers.len(), 1);
     server.assert_whole().await;
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::storage::frame_file::FrameSealer;
-use crate::storage::snapshot::{RowChanges, SnapshotStore, encode_mutations, encode_rows};
+use crate::storage::snapshot::{SnapshotStore, encode_mutation, encode_rows};
 use crate::type_config::{LogPosition, StoredMembership};
 use disk::sim::SimDisk;
 use futures::FutureExt;
@@ -55,8 +55,8 @@ async fn a_load_that_breaks_off_is_not_one() {
 async fn changes_go_over_all_rows() {
     let row = |key: &str, length| (key.as_bytes().to_vec(), vec![7; length]);
     let change = |key: &str, length: Option<usize>| {
-        let change = (key.into(), length.map(|length| vec![7; length]));
-        encode_mutations(&RowChanges::from([change]), 0).remove(0)
+        let value = length.map(|length| vec![7; length]);
+        encode_mutation(key.as_bytes(), value.as_deref())
     };
     let file = snapshot_of([
         change("changed", Some(2)),

@@ -84,13 +84,12 @@ impl SnapshotWriter {
         ByteCount::new(self.at)
     }
 
-    /// Writes the trailer, and makes everything durable. Returns the trailer.
-    pub(super) async fn end(&mut self) -> Result<Vec<u8>, SnapshotError> {
+    /// Writes the trailer, and makes everything durable.
+    pub(super) async fn end(&mut self) -> Result<(), SnapshotError> {
         let mut piece = vec![TRAILER];
         piece.extend_from_slice(&types::codec::encode(&self.sum.trailer()));
         self.write(&piece).await?;
-        self.frames.file.sync().await?;
-        Ok(piece)
+        Ok(self.frames.file.sync().await?)
     }
 
     async fn write(&mut self, plain: &[u8]) -> Result<(), SnapshotError> {

@@ -6,7 +6,6 @@ use metadata_state::store;
 use metadata_state::store::ReplacementPart;
 use metadata_state::store::txn::Row;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use types::sha256::LengthPrefixedHasher;
 
 pub(super) const LABEL: u8 = b'L';
@@ -28,16 +27,6 @@ pub(super) struct Trailer {
     #[serde(with = "serde_bytes")]
     pub(super) digest: [u8; 32],
 }
-
-impl Trailer {
-    /// The numbers of rows and mutations.
-    pub(super) fn counts(&self) -> (u64, u64) {
-        (self.rows, self.mutations)
-    }
-}
-
-/// Changes of rows: the new value of each, or `None` if it is deleted.
-pub(crate) type RowChanges = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// A row's key, and its new value or `None` if it is deleted.
 pub(crate) type RowChange = (Bytes, Option<Bytes>);
@@ -63,22 +52,6 @@ pub(crate) fn encode_rows(rows: &[Row]) -> Vec<u8> {
         put_field(&mut piece, value);
     }
     piece
-}
-
-/// Encodes the changes of a batch as parts of about `bytes` each.
-pub(crate) fn encode_mutations(changes: &RowChanges, bytes: usize) -> Vec<Vec<u8>> {
-    let mut pieces = Vec::new();
-    let mut piece = vec![MUTATIONS];
-    for (key, value) in changes {
-        put_change(&mut piece, key, value.as_deref());
-        if piece.len() > bytes {
-            pieces.push(std::mem::replace(&mut piece, vec![MUTATIONS]));
-        }
-    }
-    if piece.len() > 1 {
-        pieces.push(piece);
-    }
-    pieces
 }
 
 /// Appends a change to the body of a part.

@@ -10,17 +10,13 @@ use super::{
 };
 use crate::storage::frame_file::{FrameFile, FrameSealer};
 use crate::storage::log::VerifiedSnapshot;
-use crate::storage::throttle::Throttle;
 use crate::type_config::AppliedMark;
 use disk::{BLOCK, DiskIo};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::Mutex;
-use types::{ByteCount, ByteOffset};
-
-/// How much longer a label may become during a scan: enough for some tens of servers.
-const LABEL_ROOM: usize = 2048;
+use types::ByteCount;
 
 /// This server's snapshot files: the current one, and unfinished ones.
 pub(crate) struct SnapshotStore {
@@ -169,16 +165,6 @@ impl SnapshotStore {
         self.begin_with(label_piece(LABEL, label)).await
     }
 
-    /// Creates a file for a scan of the rows. It gets the current label for now, and has room for the final one.
-    pub(crate) async fn begin_scan(
-        &self,
-        label: &AppliedMark,
-    ) -> Result<SnapshotWriter, SnapshotError> {
-        let mut piece = label_piece(LABEL, label);
-        piece.resize(piece.len() + LABEL_ROOM, 0);
-        self.begin_with(piece).await
-    }
-
     /// Creates the kind of file that begins with this part.
     pub(super) async fn begin_with(&self, first: Vec<u8>) -> Result<SnapshotWriter, SnapshotError> {
         let kind = kind_of(&first)?;
@@ -202,63 +188,15 @@ impl SnapshotStore {
         Ok(writer)
     }
 
-    /// Completes a file whose label is only known now. Reads everything back from the disk to compute the trailer, and
-    /// then reads the trailer back as well. The file is not the current snapshot yet.
-    pub(crate) async fn finish_scan(
-        &self,
-        mut writer: SnapshotWriter,
-        label: &AppliedMark,
-        mut rests: Throttle,
-    ) -> Result<Arc<SnapshotFile>, SnapshotError> {
-        let mut piece = label_piece(LABEL, label);
-        if piece.len() > writer.first.len() {
-            return Err(io::Error::other("the membership grew beyond the room for it").into());
-        }
-        piece.resize(writer.first.len(), 0);
-        let first = writer.frames.encode(0, &piece);
-        let at = ByteOffset::new(BLOCK as u64);
-        writer.frames.file.write(at, first).await?;
-        writer.frames.file.sync().await?;
-        let mut sum = PartsChecksum::default();
-        let mut frames = writer.frames.frames().await?;
-        for number in 0..writer.next {
-            let frame = frames.next().await?;
-            let frame = frame.ok_or(SnapshotError::Damaged("it ends early"))?;
-            if number == 0 && frame.plain != piece {
-                return Err(SnapshotError::Damaged("its label"));
-            }
-            sum.add(&frame.plain)?;
-            rests.pause().await;
-        }
-        drop(frames);
-        if sum.trailer().counts() != writer.sum.trailer().counts() {
-            return Err(SnapshotError::Damaged("it is not what was written"));
-        }
-        writer.sum = sum;
-        let at = u32::try_from(writer.at / BLOCK as u64).expect("files stay below 16 TiB");
-        let trailer = writer.end().await?;
-        if writer.frames.read(at).await? != trailer {
-            return Err(SnapshotError::Damaged("its trailer"));
-        }
-        self.finished(writer).await
-    }
-
     /// Completes a file: syncs it, and reads it back from the disk. It is not the current snapshot yet.
     pub(crate) async fn finish(
         &self,
         mut writer: SnapshotWriter,
     ) -> Result<Arc<SnapshotFile>, SnapshotError> {
         writer.end().await?;
-        let file = self.finished(writer).await?;
-        file.pieces().await?.verify().await?;
-        Ok(file)
-    }
-
-    /// Opens a completely written file.
-    async fn finished(&self, writer: SnapshotWriter) -> Result<Arc<SnapshotFile>, SnapshotError> {
-        let name = &writer.unfinished.name;
-        let mut file = SnapshotFile::open(&self.rows, name).await?;
+        let mut file = SnapshotFile::open(&self.rows, &writer.unfinished.name).await?;
         file.unfinished = Some(writer.unfinished);
+        file.pieces().await?.verify().await?;
         Ok(Arc::new(file))
     }
 

@@ -3,15 +3,17 @@
 use super::*;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::VerifiedSnapshot;
-use crate::storage::throttle::Throttle;
 use crate::type_config::{LogPosition, StoredMembership};
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use disk::{BLOCK, DiskIo};
 use metadata_state::store::ReplacementPart;
 use metadata_state::store::txn::Row;
 use seal::StorageKey;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use types::ByteOffset;
+
+type RowChanges = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 fn sealing(key: u8) -> FrameSealer {
     FrameSealer::new(seal::provider::default(), StorageKey::new([key; 32]))
@@ -39,23 +41,19 @@ fn rows(index: u64) -> Vec<Row> {
     (0..5).map(|number| (key(number), value.clone())).collect()
 }
 
-/// Writes a snapshot. Every second one gets its label at the end.
 async fn write(snapshots: &SnapshotStore, index: u64) -> Result<Arc<SnapshotFile>, SnapshotError> {
-    let late = index.is_multiple_of(2);
-    let mut writer = if late {
-        snapshots.begin_scan(&AppliedMark::default()).await?
-    } else {
-        snapshots.begin(&label(index)).await?
-    };
+    let mut writer = snapshots.begin(&label(index)).await?;
     for rows in rows(index).chunks(2) {
         writer.add(&encode_rows(rows)).await?;
     }
-    if late {
-        let rests = Throttle::new(&Arc::default());
-        snapshots.finish_scan(writer, &label(index), rests).await
-    } else {
-        snapshots.finish(writer).await
-    }
+    snapshots.finish(writer).await
+}
+
+/// A part with one change of a row.
+pub(crate) fn encode_mutation(key: &[u8], value: Option<&[u8]>) -> Vec<u8> {
+    let mut piece = vec![parts::MUTATIONS];
+    put_change(&mut piece, key, value);
+    piece
 }
 
 async fn publish(snapshots: &SnapshotStore, index: u64) -> Result<(), SnapshotError> {
