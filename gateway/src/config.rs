@@ -6,10 +6,10 @@ use crate::http::limits::Limits;
 use crate::http::proxy::config::TrustedProxies;
 use crate::http::tls_endpoint::TlsEndpoint;
 use identity::openid::IdentityProvider;
-use messages::{AccountService, UsageService};
+use messages::UsageService;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use types::{NodeId, TenantId};
+use types::NodeId;
 
 /// Where a gateway listens, and within which limits it serves.
 pub struct GatewayConfig {
@@ -67,12 +67,6 @@ pub struct AdminConfig {
     pub listen: TlsEndpoint,
     /// Readiness, status and metrics of this process.
     pub report: Arc<dyn StatusReporter>,
-    /// Operations on disks, server processes and groups.
+    /// Operations on disks and server processes.
     pub operations: Arc<dyn AdminOperations>,
-    /// Users and access keys.
-    pub accounts: Arc<dyn AccountService>,
-    /// Usage of buckets and tenants, and quotas.
-    pub usages: Arc<dyn UsageService>,
-    /// The tenant of users that are added here.
-    pub tenant: TenantId,
 }

@@ -78,7 +78,6 @@ impl Gateway {
             if config.signature_v2 && seal::provider::is_fips() {
                 return Err(StartError::SignatureV2);
             }
-            let datasets = Arc::clone(&client);
             let of_events = region.as_deref().unwrap_or(DEFAULT_REGION);
             let notifications = Notifications::start(config.events.take(), &client, of_events)
                 .map_err(StartError::Events)?;
@@ -130,14 +129,7 @@ impl Gateway {
             };
             let admin = match config.admin {
                 Some(admin) => {
-                    let routes = admin::router(
-                        admin.report,
-                        admin.operations,
-                        admin.accounts,
-                        admin.usages,
-                        datasets,
-                        admin.tenant,
-                    );
+                    let routes = admin::router(admin.report, admin.operations);
                     let listener = HttpListener::bind_tls(ADMIN_API, admin.listen, limits).await?;
                     Some((listener, routes))
                 }
@@ -242,7 +234,7 @@ impl AdminServer {
     ) -> Result<Self, StartError> {
         let listener = HttpListener::bind_tls(ADMIN_API, listen, limits).await?;
         let address = listener.address();
-        let routes = admin::router_without_accounts(report, operations);
+        let routes = admin::router(report, operations);
         let mut listeners = RunningListeners::new();
         listeners.start(listener, move |holder: Option<&PeerCertificate>| {
             TowerToHyperService::new(routes.for_caller(holder))

@@ -12,7 +12,7 @@ use crate::principal::{Named, Principals};
 use crate::request::{Context, Effect, NoKeys};
 use crate::statement::Statement;
 use crate::{Policy, action, resource};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// What an upload needs beside `s3:PutObject`, by what it sets.
 const UPLOAD_PERMISSIONS: [(&str, &str); 4] = [
@@ -39,7 +39,7 @@ const PUT_OBJECT: &str = "s3:PutObject";
 const MAX_SHOWN_CHARS: usize = 64;
 
 /// Something about one statement.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The position of the statement. The first is 1.
     pub statement: usize,
@@ -50,7 +50,7 @@ pub struct Finding {
 }
 
 /// What was found about a statement.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingKind {
     /// No request can match it.

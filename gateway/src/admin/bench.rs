@@ -9,8 +9,8 @@
 //!
 //! A measurement ends by itself, so a command that is killed leaves no work behind.
 
-use super::accounts::conflict;
 use super::operations::AdminOperations;
+use super::refusal::conflict;
 use axum::Router;
 use axum::extract::State;
 use axum::response::{IntoResponse, Json, Response};

@@ -183,10 +183,6 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "When the scrub last finished a whole round",
     ),
     (
-        "strongroom_scrub_last_round_end_seconds",
-        "Old name of strongroom_scrub_last_round_end_timestamp_seconds",
-    ),
-    (
         "strongroom_outvoted_total",
         "Shards on a disk that contradicted most shards of their chunk",
     ),
@@ -370,14 +366,6 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     (
         "strongroom_lifecycle_removed_bytes_total",
         "Bytes that a bucket's lifecycle rules have deleted for good",
-    ),
-    (
-        "strongroom_lifecycle_removed",
-        "Old name of strongroom_lifecycle_removed_total",
-    ),
-    (
-        "strongroom_lifecycle_removed_bytes",
-        "Old name of strongroom_lifecycle_removed_bytes_total",
     ),
     (
         "strongroom_lifecycle_finished_timestamp_seconds",

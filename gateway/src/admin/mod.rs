@@ -1,4 +1,4 @@
-//! The admin API of a server process: health, metrics, status, and the commands of operators.
+//! The admin API of a server process: health, metrics, status, and operations on disks.
 //!
 //! ```text
 //! GET /healthz   200 while the process answers
@@ -7,32 +7,24 @@
 //! GET /status    JSON
 //! GET /events    the part of the status about withheld events
 //! GET /metadata-servers   {ID: ADDRESS}: where the metadata servers listen
-//! /users, /keys                               users and access keys (see `accounts`)
-//! /kms-keys                                   named keys (see `named_keys`)
-//! /labels                                     names of labels (see `accounts`, `cluster_setup`)
-//! /policies, /user-groups                     policies, groups of users (see `policies`, `policy_check`)
-//! /buckets, /tenants                          usage and quotas (see `usage`)
-//! /buckets/ID/datasets                        data set versions of a bucket (see `datasets`)
-//! /disks, /check, /scrub                      operations on disks (see `operations`)
-//! /bench                                      measurements (see `bench`)
-//! /nodes, /groups                             of `strongroom dev` (see `cluster_setup`)
+//! /disks, /check, /scrub  operations on disks (see `operations`)
+//! /bench                  measurements (see `bench`)
+//! /nodes                  of `strongroom dev` (see `cluster_setup`)
 //! ```
 //!
 //! The API is served only over mutual TLS. The process implements [`StatusReporter`] and [`AdminOperations`]. A
-//! monitor's certificate can read the state of the process, and nothing else.
+//! monitor's certificate can read the state of the process, and nothing else. For users, buckets and all other
+//! metadata, commands call the metadata servers.
 
 mod accounts;
 mod bench;
 mod cluster_setup;
-mod datasets;
 pub(crate) mod health;
 mod metric_descriptions;
-mod named_keys;
 mod operations;
-mod policies;
 pub(crate) mod policy_check;
 mod process_metrics;
-mod usage;
+mod refusal;
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -41,19 +33,17 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
 use ca::{PeerCertificate, Role};
-use client::Client;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Either, Full};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use messages::origin::{Origins, RequestOrigin};
-use messages::{AccountService, UsageService};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use types::{HostAddress, NodeId, TenantId};
+use types::{HostAddress, NodeId};
 
-pub use accounts::{AdminError, IssuedKey, explain_refusal};
+pub use accounts::{IssuedKey, check_user_policy};
 pub use bench::{DiskBench, LinkBench, MAX_BENCH_SECONDS, MeasuredDisk, MeasuredLink, S3Addresses};
 pub use cluster_setup::{AddedNode, ClusterSetup, GroupCount, SetupFuture};
 pub use metric_descriptions::metric_help;
@@ -61,7 +51,7 @@ pub use operations::{
     AdminOperations, CheckRequest, RemoveOrphansRequest, ReplaceRequest, ReplacementDisk,
     ScrubRequest,
 };
-pub use policies::check_user_policy;
+pub use refusal::{AdminError, explain_refusal};
 
 /// What a process reports about itself.
 pub trait StatusReporter: Send + Sync + 'static {
@@ -174,36 +164,8 @@ impl AdminRoutes {
     }
 }
 
-/// The whole admin API. New users belong to `tenant`.
+/// The whole admin API.
 pub(crate) fn router(
-    report: Arc<dyn StatusReporter>,
-    operations: Arc<dyn AdminOperations>,
-    accounts: Arc<dyn AccountService>,
-    usages: Arc<dyn UsageService>,
-    client: Arc<Client>,
-    tenant: TenantId,
-) -> AdminRoutes {
-    let AdminRoutes {
-        operators,
-        monitors,
-    } = router_without_accounts(report, operations);
-    AdminRoutes {
-        operators: operators
-            .merge(named_keys::router(Arc::clone(&accounts), tenant))
-            .merge(accounts::router(Arc::clone(&accounts), tenant))
-            .merge(policy_check::router(
-                Arc::clone(&accounts),
-                Arc::clone(&client),
-            ))
-            .merge(policies::router(accounts, tenant))
-            .merge(usage::router(usages))
-            .merge(datasets::router(client)),
-        monitors,
-    }
-}
-
-/// The admin API of a process without user accounts.
-pub(crate) fn router_without_accounts(
     report: Arc<dyn StatusReporter>,
     operations: Arc<dyn AdminOperations>,
 ) -> AdminRoutes {
@@ -229,14 +191,14 @@ async fn refuse_change() -> Response {
     (StatusCode::FORBIDDEN, Json(refusal)).into_response()
 }
 
-/// The admin API of a process without user accounts, for calls that arrive at another address of the process.
+/// The admin API, for calls that arrive at another address of the process.
 #[derive(Clone)]
 pub struct AdminApi(AdminRoutes);
 
 impl AdminApi {
     /// Serves `report` and `operations`.
     pub fn new(report: Arc<dyn StatusReporter>, operations: Arc<dyn AdminOperations>) -> Self {
-        Self(router_without_accounts(report, operations))
+        Self(router(report, operations))
     }
 
     /// Answers a request. The caller must have checked that it comes from an operator.
@@ -342,7 +304,7 @@ mod tests {
     /// Method: a table of requests.
     #[tokio::test]
     async fn a_monitor_only_reads() {
-        let routes = router_without_accounts(Arc::new(FakeReport(Ok(()))), Arc::new(NoDisks));
+        let routes = router(Arc::new(FakeReport(Ok(()))), Arc::new(NoDisks));
         let holder = |role| {
             let cluster = ClusterId::new([1; 16]);
             let identity = Identity::server(cluster, role, NodeId::new(2));
@@ -357,7 +319,7 @@ mod tests {
             ("GET", "/scrub", 200, 200),
             ("GET", "/metadata-servers", 200, 200),
             ("POST", "/scrub", 403, 415),
-            ("POST", "/disks/4/replace", 403, 409),
+            ("POST", "/disks/4/replace", 403, 415),
             ("POST", "/nodes", 403, 409),
             ("GET", "/other", 403, 404),
         ] {

@@ -12,11 +12,10 @@
 //!
 //! A refusal is an [`AdminError`](super::AdminError).
 
-use super::accounts::conflict;
 use super::bench::{MeasuredDisk, MeasuredLink};
 use super::cluster_setup::ClusterSetup;
+use super::refusal::conflict;
 use axum::Router;
-use axum::body::Bytes;
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::http::StatusCode;
@@ -163,16 +162,11 @@ pub(super) fn progress_router(operations: Arc<dyn AdminOperations>) -> Router {
         .with_state(operations)
 }
 
-async fn replace(State(operations): Shared, Path(id): Path<u64>, body: Bytes) -> Response {
-    // Clients of earlier builds send no body, or `null`.
-    let request: Option<ReplaceRequest> = match body.is_empty() {
-        true => None,
-        false => match serde_json::from_slice(&body) {
-            Ok(request) => request,
-            Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
-        },
-    };
-    let request = request.unwrap_or_default();
+async fn replace(
+    State(operations): Shared,
+    Path(id): Path<u64>,
+    Json(request): Json<ReplaceRequest>,
+) -> Response {
     // A task of its own: the replacement continues even if the client disconnects.
     let work = async move { operations.replace(DiskId::new(id), request).await };
     let replaced = tokio::spawn(work).await;

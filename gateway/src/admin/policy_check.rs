@@ -1,28 +1,15 @@
 //! Reviews all stored policies, for `strongroom policy check`.
 //!
-//! ```text
-//! POST /policies/check    PolicyCheck
-//! ```
-//!
-//! It changes nothing. The answer has findings and no documents, because a bucket's policy can contain names of objects.
-//! The command fills the same [`PolicyCheck`] by itself.
+//! It changes nothing. The result has findings and no documents, because a bucket's policy can contain names of objects.
 
-use super::accounts::{AdminFailure, forbid_caching};
-use super::datasets::bucket_failure;
 use crate::auth::caller::account_id;
-use axum::extract::State;
-use axum::response::Json;
-use axum::routing::post;
-use axum::{Router, middleware};
-use client::Client;
 use messages::AccountService;
 use messages::metadata::{Bucket, BucketSetting, MetadataError};
-use messages::policies::{HeldPolicy, PolicyHolder};
+use messages::policies::PolicyHolder;
 use policy::{Finding, FindingKind, Policy, PolicyKind};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::sync::Arc;
 use types::TenantId;
 
 /// The feature level of the release whose changes [`FindingKind::Changes`] describes.
@@ -31,7 +18,7 @@ pub const CHANGED_AT_LEVEL: u32 = 8;
 pub const CLAIMS_AT_LEVEL: u32 = 9;
 
 /// What a review of stored policies has found.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct PolicyCheck {
     /// How many policies were reviewed.
     pub checked: usize,
@@ -42,14 +29,13 @@ pub struct PolicyCheck {
     /// Whether the upgrade that changes the effect of statements is finished.
     pub upgraded: bool,
     /// Whether the upgrade that gives sessions their claims is finished.
-    #[serde(default)]
     pub has_claims: bool,
     /// The directories and providers, each with whether it gives more than `sub`. Empty without a directory.
     #[serde(skip)]
     pub claim_sources: Vec<(String, bool)>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 pub struct PolicyFinding {
     /// Such as `bucket corpus`, or `user alice, policy read`.
     pub policy: String,
@@ -71,28 +57,6 @@ impl PolicyCheck {
         }
     }
 
-    /// Reviews the policies of a holder such as `user alice`. An attached one is reviewed under the name that it has in
-    /// its tenant, and once only if `attached` remembers it.
-    pub fn add_held(
-        &mut self,
-        holder: &str,
-        tenant: TenantId,
-        policies: Vec<HeldPolicy>,
-        attached: &mut BTreeSet<(TenantId, String)>,
-    ) {
-        for policy in policies {
-            let name = &policy.name;
-            let shown = match policy.attached {
-                false => format!("{holder}, policy {name}"),
-                true if attached.insert((tenant, name.clone())) => {
-                    format!("account {}, policy {name}", account_id(tenant))
-                }
-                true => continue,
-            };
-            self.add(shown, &policy.document, PolicyKind::User, tenant);
-        }
-    }
-
     /// Reviews the policies of all users, groups, roles and tenants.
     ///
     /// # Errors
@@ -101,11 +65,6 @@ impl PolicyCheck {
         &mut self,
         accounts: &dyn AccountService,
     ) -> Result<(), MetadataError> {
-        let groups = match accounts.groups(None).await {
-            // Builds without groups have no policies, either.
-            Err(MetadataError::NoSuchCall) => return Ok(()),
-            groups => groups?,
-        };
         let mut holders = Vec::new();
         for user in accounts.users(None).await? {
             holders.push((
@@ -114,7 +73,7 @@ impl PolicyCheck {
                 PolicyHolder::User(user.name),
             ));
         }
-        for group in groups {
+        for group in accounts.groups(None).await? {
             holders.push((
                 format!("group {}", group.name),
                 group.tenant,
@@ -148,8 +107,10 @@ impl PolicyCheck {
             match accounts.policies(holder, None).await {
                 // Attached policies are among those of their tenant.
                 Ok(policies) => {
-                    let own = policies.into_iter().filter(|policy| !policy.attached);
-                    self.add_held(&shown, tenant, own.collect(), &mut BTreeSet::new());
+                    for policy in policies.into_iter().filter(|policy| !policy.attached) {
+                        let shown = format!("{shown}, policy {}", policy.name);
+                        self.add(shown, &policy.document, PolicyKind::User, tenant);
+                    }
                 }
                 Err(error) => self.unchecked.push(format!("{shown}: {error}")),
             }
@@ -162,11 +123,7 @@ impl PolicyCheck {
         accounts: &dyn AccountService,
         tenants: BTreeSet<TenantId>,
     ) -> Result<(), MetadataError> {
-        let offers = match accounts.directory_offers().await {
-            // An earlier build has no directories, or shows them only to gateways.
-            Err(MetadataError::NoSuchCall | MetadataError::NotApproved(_)) => Vec::new(),
-            offers => offers?,
-        };
+        let offers = accounts.directory_offers().await?;
         for tenant in tenants.into_iter().filter(|_| !offers.is_empty()) {
             let providers = accounts
                 .policies(PolicyHolder::Providers(tenant), None)
@@ -218,32 +175,4 @@ impl PolicyCheck {
 /// Whether a bucket has a policy of its own. A data set version has that of its bucket.
 pub fn has_own_policy(bucket: &Bucket) -> bool {
     bucket.dataset.is_none() && bucket.setting(BucketSetting::Policy).is_some()
-}
-
-type Shared = (Arc<dyn AccountService>, Arc<Client>);
-
-pub(super) fn router(accounts: Arc<dyn AccountService>, client: Arc<Client>) -> Router {
-    Router::new()
-        .route("/policies/check", post(check))
-        .layer(middleware::map_response(forbid_caching))
-        .with_state((accounts, client))
-}
-
-async fn check(
-    State((accounts, client)): State<Shared>,
-) -> Result<Json<PolicyCheck>, AdminFailure> {
-    let upgraded = client.has_feature_level(CHANGED_AT_LEVEL).await;
-    let has_claims = client.has_feature_level(CLAIMS_AT_LEVEL).await;
-    let mut check = PolicyCheck {
-        upgraded: upgraded.map_err(bucket_failure)?,
-        has_claims: has_claims.map_err(bucket_failure)?,
-        ..PolicyCheck::default()
-    };
-    check.add_accounts(&*accounts).await?;
-    let buckets = client.buckets().await.map_err(bucket_failure)?;
-    for bucket in buckets.into_iter().filter(has_own_policy) {
-        let document = client.bucket_setting(&bucket, BucketSetting::Policy);
-        check.add_bucket(&bucket, document.await);
-    }
-    Ok(Json(check))
 }

@@ -280,8 +280,6 @@ impl CredentialCache {
         };
         match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
             Ok(Ok(outcome)) => outcome,
-            // An earlier build has no sessions.
-            Ok(Err(MetadataError::NoSuchCall)) => LookupOutcome::NoKey,
             Ok(Err(error @ MetadataError::Unavailable(_))) => {
                 tracing::warn!(%error, "an access key could not be looked up");
                 LookupOutcome::Unanswered

@@ -6,7 +6,6 @@ pub(crate) mod authenticator;
 pub(crate) mod caller;
 pub(crate) mod decision;
 pub(crate) mod global_keys;
-pub(crate) mod label_names;
 pub(crate) mod refusal_log;
 pub(crate) mod region;
 mod session_tokens;

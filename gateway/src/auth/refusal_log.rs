@@ -9,7 +9,6 @@
 //! known caller waits for room in the queue instead. If the gateway fails, the refusals that still wait are lost.
 
 use messages::AccountService;
-use messages::metadata::MetadataError;
 use messages::trail::RefusedRequest;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -127,8 +126,7 @@ async fn send(accounts: &dyn AccountService, requests: Vec<RefusedRequest>, more
     let mut fails = false;
     loop {
         match accounts.note_refused(requests.clone(), more).await {
-            // An earlier build of the metadata server has no such call.
-            Ok(()) | Err(MetadataError::NoSuchCall) => return,
+            Ok(()) => return,
             Err(error) if !fails => {
                 fails = true;
                 tracing::warn!(%error, "refused requests wait to be recorded by the audit");
@@ -142,7 +140,7 @@ async fn send(accounts: &dyn AccountService, requests: Vec<RefusedRequest>, more
 #[cfg(test)]
 mod tests {
     use super::*;
-    use messages::metadata::MetadataFuture;
+    use messages::metadata::{MetadataError, MetadataFuture};
     use parking_lot::Mutex;
 
     /// Fails at first.

@@ -66,14 +66,14 @@ impl UserDirectory {
             .map(|(_, name)| name.clone()))
     }
 
-    /// The roles. A gateway that is limited to a label cannot list them, and earlier builds have none.
+    /// The roles. A gateway that is limited to a label cannot list them.
     async fn roles(&self) -> Result<UserNames, MetadataError> {
         match self.accounts.roles(None, None).await {
             Ok(roles) => {
                 let entry = |role: Role| (role.id, (role.tenant, role.name));
                 Ok(roles.into_iter().map(entry).collect())
             }
-            Err(MetadataError::Malformed(_) | MetadataError::NoSuchCall) => Ok(UserNames::new()),
+            Err(MetadataError::Malformed(_)) => Ok(UserNames::new()),
             Err(error) => Err(error),
         }
     }

@@ -3,8 +3,7 @@
 //! A target gets an event only if its label dominates two labels: the one that the bucket had at the change, and the one
 //! that it has when the event is sent. So neither lowering nor raising a label lets a name out.
 //!
-//! A file of events begins with a line that names their source. That line is not sent. The whole file is JSON, so that
-//! an earlier build can still deliver it.
+//! A file of events begins with a line that names their source. That line is not sent. The whole file is JSON.
 //!
 //! ```text
 //! {"Source":{"bucket":7,"name":"corpus","label":{…}},

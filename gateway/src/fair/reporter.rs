@@ -29,14 +29,11 @@ use types::background::essential;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The least time between a report about users who have woken up and the next report.
 const WAKE_PAUSE: Duration = Duration::from_millis(100);
-/// How long a leader of an earlier build is left alone. Its audit records each call that it does not know.
-const OLD_LEADER_PAUSE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Reporter {
     users: Arc<ActiveUsers>,
     client: Arc<Client>,
     leader: Option<LeaderConfig>,
-    silent_until: Instant,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,12 +53,11 @@ impl Reporter {
             users,
             client,
             leader,
-            silent_until: Instant::now(),
         };
         OwnedTask::spawn(essential("reports of traffic", reporter.run()))
     }
 
-    async fn run(mut self) {
+    async fn run(self) {
         let mut ticks = interval(REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -89,15 +85,14 @@ impl Reporter {
         }
     }
 
-    async fn send(&mut self, reports: Vec<UserReport>) -> Option<Allotments> {
-        if reports.is_empty() || Instant::now() < self.silent_until {
+    async fn send(&self, reports: Vec<UserReport>) -> Option<Allotments> {
+        if reports.is_empty() {
             return None;
         }
         let LeaderConfig { gateway, usages } = self.leader.as_ref()?;
         let answer = timeout(ANSWER_TIMEOUT, usages.report_traffic(*gateway, reports));
         match answer.await.ok()? {
             Ok(answer) => return Some(answer),
-            Err(MetadataError::NoSuchCall) => self.silent_until = Instant::now() + OLD_LEADER_PAUSE,
             // Requests meet the same fault, and log it.
             Err(MetadataError::Unavailable(_)) => {}
             Err(error) => {

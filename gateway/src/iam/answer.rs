@@ -248,7 +248,7 @@ impl From<MetadataError> for IamError {
             MetadataError::Malformed(text) => Self::invalid(&text),
             MetadataError::PolicyRefused(refusal) => refusal.into(),
             MetadataError::SignInRefused(refusal) => refusal.into(),
-            error @ (MetadataError::LevelTooLow(_) | MetadataError::NoSuchCall) => Self::new(
+            error @ MetadataError::LevelTooLow(_) => Self::new(
                 StatusCode::NOT_IMPLEMENTED,
                 "NotImplemented",
                 &error.to_string(),

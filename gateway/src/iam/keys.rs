@@ -36,10 +36,7 @@ impl Session {
     async fn make_key(&self, user: String) -> Result<Credential, MetadataError> {
         let caller = &self.caller;
         if caller.session().is_none() && caller.name() == user {
-            match self.accounts.add_own_key(caller.key().to_owned()).await {
-                Err(MetadataError::NoSuchCall) => {}
-                made => return made,
-            }
+            return self.accounts.add_own_key(caller.key().to_owned()).await;
         }
         let new = NewAccessKey {
             user,

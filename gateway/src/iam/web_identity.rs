@@ -23,7 +23,6 @@ use identity::openid::{IdentityKeys, VerifiedToken, claimed_issuer};
 use jsonwebtoken::dangerous;
 use messages::AccountService;
 use messages::accounts::{AccessKeySecret, PolicyDocument};
-use messages::metadata::MetadataError;
 use messages::policies::PolicyHolder;
 use messages::roles::{
     AssumedRole, Claims, IssuedSession, MAX_ROLE_SESSION_SECONDS, NewSession, SessionOrigin,
@@ -74,11 +73,7 @@ pub(super) async fn assume_role(
 
 /// The name of the directory with this issuer.
 async fn directory_of(accounts: &dyn AccountService, issuer: &str) -> IamResult<Option<String>> {
-    let offers = match accounts.directory_offers().await {
-        Err(MetadataError::NoSuchCall) => Vec::new(),
-        offers => offers?,
-    };
-    let mut offers = offers.into_iter();
+    let mut offers = accounts.directory_offers().await?.into_iter();
     let found = offers.find(|offer| offer.issuer.as_deref() == Some(issuer));
     Ok(found.map(|offer| offer.name))
 }
@@ -140,7 +135,7 @@ async fn by_provider(
         origin: SessionOrigin::WebIdentity {
             tenant,
             identity,
-            claims: Some(claims.clone()),
+            claims: Some(claims),
         },
         role: Some(AssumedRole {
             id: role.id,
@@ -150,10 +145,7 @@ async fn by_provider(
         }),
         seconds: request.seconds,
     };
-    let mut issued = accounts.issue_session(new).await?;
-    // A metadata server of an earlier build does not return them.
-    issued.session.claims = Some(claims);
-    Ok(issued)
+    Ok(accounts.issue_session(new).await?)
 }
 
 fn describe(issued: &IssuedSession, issuer: String) -> Vec<Element> {

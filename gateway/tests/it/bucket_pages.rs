@@ -58,7 +58,7 @@ async fn pages(at: SocketAddr, key: &str, prefix: &str, size: usize) -> Vec<Vec<
 
 /// Each of the caller's buckets is on one page. Other buckets neither shorten a page nor add one.
 /// Method: read all pages for each size and prefix. One gateway cannot ask for all buckets, and another cannot ask for a
-/// page, as with metadata servers of an older build.
+/// page, as with metadata servers of 0.5.0.
 #[tokio::test]
 async fn pages_have_each_own_bucket_once() {
     let world = World::new().await;
@@ -93,7 +93,7 @@ async fn pages_have_each_own_bucket_once() {
     assert_eq!(wrong.send(world.address).await.code(), "InvalidArgument");
 }
 
-/// Two data set versions are compared without a list of all versions, unless the metadata servers are of an older build.
+/// Two data set versions are compared without a list of all versions, unless the metadata servers are of 0.5.0.
 #[tokio::test]
 async fn a_comparison_asks_only_for_its_versions() {
     let world = World::new().await;

@@ -148,16 +148,12 @@ fn profile() -> Profile {
     Profile::new(1, 2, DiskClass::Flash).expect("a profile")
 }
 
-/// A metadata service with groups on its disks, and the id of the gateway's process.
-pub(crate) async fn service() -> (Arc<MetadataServer>, NodeId) {
-    service_over(MemoryLog::new()).await
-}
-
 /// The keys of the metadata service.
 pub(crate) fn keyring() -> Keyring {
     Keyring::new(seal::provider::default(), vec![RingKey::new(1, [7; 32])])
 }
 
+/// A metadata service with groups on its disks, and the id of the gateway's process.
 async fn service_over(log: MemoryLog) -> (Arc<MetadataServer>, NodeId) {
     let server = MetadataServer::start(log, keyring(), ServerConfig::new(profile()));
     let node = server.fleet.admit_node().await.expect("admitted");

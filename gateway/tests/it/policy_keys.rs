@@ -1,13 +1,12 @@
 //! Which policies can be stored, and what becomes of those that are stored already.
 
-use crate::cluster::{ACCESS_KEY, OTHER_KEY, World, service};
+use crate::cluster::{ACCESS_KEY, OTHER_KEY, World};
 use crate::iam::{ALL, allow, iam};
-use crate::server::Tls;
 use crate::wire::ask;
 use messages::accounts::AccountService;
 use messages::metadata::BucketSetting;
 use messages::policies::{PolicyChange, PolicyHolder};
-use strongroom_gateway::{FindingKind, PolicyCheck};
+use strongroom_gateway::{FindingKind, PolicyCheck, has_own_policy};
 use strongroom_wire::encode;
 use types::TenantId;
 
@@ -177,9 +176,8 @@ async fn bucket_policies_are_read_from_utf16() {
 /// Method: store them past the gateway, as an earlier build did.
 #[tokio::test]
 async fn stored_policies_stay_and_are_listed() {
-    let (tls, (accounts, _)) = (Tls::new(), service().await);
-    let admin = tls.admin(accounts.clone());
-    let world = World::with(|config| config.admin = Some(admin)).await;
+    let world = World::new().await;
+    let accounts = &*world.service;
     ask("PUT", "/bucket").send(world.address).await;
     ask("PUT", "/bucket/key").send(world.address).await;
     let (key, tenant) = ("aws:Misspelt", TenantId::new(1));
@@ -194,10 +192,6 @@ async fn stored_policies_stay_and_are_listed() {
         ask("GET", "/bucket/key").send(world.address).await.status,
         403
     );
-    accounts
-        .add_user("neighbour".to_owned(), tenant)
-        .await
-        .expect("added");
     let name = || "team".to_owned();
     let mut changes = vec![
         PolicyChange::AddGroup {
@@ -233,21 +227,13 @@ async fn stored_policies_stay_and_are_listed() {
         accounts.change_policies(change).await.expect("stored");
     }
 
-    let request = "POST /policies/check HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
-    let answer = tls
-        .exchange(
-            world.gateway.addresses().admin.expect("listens"),
-            true,
-            request,
-        )
-        .await;
-    let answer = answer.expect("accepted");
-    let (_, body) = answer.split_once("\r\n\r\n").expect("a head");
-    let check: PolicyCheck = serde_json::from_str(body).expect("a check");
-    assert_eq!(
-        (check.checked, check.unchecked.len(), check.upgraded),
-        (6, 0, true)
-    );
+    let mut check = PolicyCheck::default();
+    check.add_accounts(accounts).await.expect("listed");
+    let bucket = world.client.buckets().await.expect("listed").remove(0);
+    assert!(has_own_policy(&bucket));
+    let document = world.client.bucket_setting(&bucket, BucketSetting::Policy);
+    check.add_bucket(&bucket, document.await);
+    assert_eq!((check.checked, check.unchecked.len()), (6, 0));
     let with = |kind| {
         let found = check
             .findings

@@ -1,11 +1,10 @@
 //! Listeners: their limits, their shutdown, and the certificates of the admin API.
 
-use crate::cluster::{ACCESS_KEY, OTHER_KEY, World, service};
+use crate::cluster::{ACCESS_KEY, OTHER_KEY, World};
 use crate::wire::{Ask, ask, now};
 use futures::future::BoxFuture;
+use messages::AccountService;
 use messages::accounts::AccessKeyState;
-use messages::labels::{GuardedChange, LabelLoad, Relabel, Relabelled};
-use messages::{AccountService, UsageService};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
@@ -23,9 +22,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
-use types::label_catalogue::LabelEntry;
 use types::size::ByteCount;
-use types::{DiskId, NodeId, TenantId};
+use types::{DiskId, NodeId};
 
 /// Shutdown lets open requests finish, closes idle connections, and accepts no more.
 /// Method: an upload whose body is half sent, and a silent connection.
@@ -300,10 +298,9 @@ async fn heads_are_bounded() {
 async fn the_admin_door_wants_a_certificate() {
     let tls = Tls::new();
     let free = SocketAddr::from(([127, 0, 0, 1], 0));
-    let (accounts, _) = service().await;
     let world = World::with(|config| {
         config.s3_tls = Some(TlsEndpoint::fixed(free, tls.server(false)));
-        config.admin = Some(tls.admin(accounts));
+        config.admin = Some(tls.admin());
     })
     .await;
     let addresses = world.gateway.addresses();
@@ -380,22 +377,6 @@ impl ClusterSetup for Quiet {
     fn add_node(&self) -> SetupFuture<'_, NodeId> {
         Box::pin(async { Ok(NodeId::new(12)) })
     }
-    fn create_groups(&self) -> SetupFuture<'_, usize> {
-        refused()
-    }
-    fn review_labels(&self, _: Vec<LabelEntry>) -> SetupFuture<'_, Vec<GuardedChange>> {
-        refused()
-    }
-    fn load_labels(&self, _: Vec<LabelEntry>) -> SetupFuture<'_, LabelLoad> {
-        refused()
-    }
-    fn relabel(&self, _: Relabel) -> SetupFuture<'_, Relabelled> {
-        refused()
-    }
-}
-
-fn refused<T: 'static>() -> SetupFuture<'static, T> {
-    Box::pin(async { Err("there is no leader".into()) })
 }
 
 /// An authority, and one certificate of it for `localhost`, used by both sides.
@@ -425,15 +406,12 @@ impl Tls {
     }
 
     /// An admin API on a free port.
-    pub(crate) fn admin<S: AccountService + UsageService>(&self, service: Arc<S>) -> AdminConfig {
+    pub(crate) fn admin(&self) -> AdminConfig {
         let free = SocketAddr::from(([127, 0, 0, 1], 0));
         AdminConfig {
             listen: TlsEndpoint::fixed(free, self.server(true)),
             report: Arc::new(Quiet),
             operations: Arc::new(Quiet),
-            accounts: service.clone(),
-            usages: service,
-            tenant: TenantId::new(1),
         }
     }
 

@@ -198,7 +198,7 @@ impl usage_calls::Fake for FailingLeader {
 #[tokio::test]
 async fn requests_do_not_depend_on_reports() {
     let no_leader = MetadataError::Unavailable("no leader".to_owned());
-    for error in [MetadataError::NoSuchCall, no_leader] {
+    for error in [MetadataError::Malformed("refused".to_owned()), no_leader] {
         let leader = Arc::new(FailingLeader(error, AtomicUsize::new(0)));
         let config = LeaderConfig {
             gateway: NodeId::new(1),

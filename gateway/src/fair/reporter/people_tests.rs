@@ -15,7 +15,7 @@ use tokio::time::advance;
 /// Whose ceiling the leader answers with. It is 20 a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ceiling {
-    /// The leader is of an earlier build, and says nothing about people.
+    /// The leader says nothing about people.
     Role,
     /// Of this gateway's part, the leader gives ann a quarter, since she also uses other gateways.
     DividedRole,

@@ -17,7 +17,7 @@ use crate::s3::protocol::response::{Response, typed};
 use client::BucketError;
 use messages::metadata::MetadataError;
 use messages::trail::{AuditFilter, AuditRow, parse_time};
-use s3s::{S3Result, s3_error};
+use s3s::S3Result;
 
 /// What a request asks for.
 struct AuditQuery {
@@ -33,10 +33,6 @@ pub(crate) async fn get(call: &Call) -> S3Result<Response> {
     let page = permit.report(query.filter, query.after).await;
     let mut page = page.map_err(|error| match error {
         BucketError::Refused(MetadataError::Malformed(why)) => invalid_argument("after", why),
-        BucketError::Refused(MetadataError::NoSuchCall) => s3_error!(
-            NotImplemented,
-            "This cluster makes no reports: a metadata server runs an earlier build."
-        ),
         error => error.to_s3(),
     })?;
     if query.only_reads {

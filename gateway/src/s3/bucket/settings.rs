@@ -195,9 +195,7 @@ impl Setting {
         }
         match permit.set_setting(kind, left).await {
             // Below the feature level of settings, there is none to delete.
-            Err(BucketError::Refused(
-                MetadataError::LevelTooLow(_) | MetadataError::NoSuchCall,
-            )) if !is_set => Ok(()),
+            Err(BucketError::Refused(MetadataError::LevelTooLow(_))) if !is_set => Ok(()),
             set => set.map_err(ToS3::to_s3),
         }
     }

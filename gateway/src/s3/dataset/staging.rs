@@ -1,7 +1,7 @@
 //! Brings a version of a data set to flash, and lets it go back.
 //!
 //! That takes the permission for lifecycle rules, since it decides in the same way where the bucket's data lies. Both
-//! changes are a POST: a gateway of an earlier build would take a PUT or a DELETE for one of the version itself.
+//! changes are a POST: a PUT or a DELETE would mean the version itself.
 
 use super::{PARAMETER, no_such_version, parse_number};
 use crate::auth::action::Action;

@@ -9,7 +9,6 @@
 //! Names hardly ever change, so they are read at most once in [`MAX_AGE`]. A request waits for them only if there are
 //! none yet.
 
-use crate::auth::label_names;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderName, HeaderValue};
@@ -93,7 +92,7 @@ impl LabelHeader {
     }
 
     async fn read(&self) -> Option<LabelCatalogue> {
-        match label_names::read(&*self.accounts).await {
+        match self.accounts.label_names().await {
             Ok(entries) => Some(LabelCatalogue::of_checked(entries)),
             Err(error) => {
                 tracing::debug!(%error, "the names of labels cannot be read now");

@@ -47,7 +47,7 @@ impl AccountPermit {
         };
         let listed = self.asker.scope(self.asker.client().list_buckets(query));
         let mut listed = listed.await.map_err(ToS3::to_s3)?;
-        // A metadata server of an older build returns all buckets.
+        // A metadata server of 0.5.0 returns all buckets.
         listed.retain(|it| it.name.as_str().starts_with(prefix) && Some(it.name.as_str()) > after);
         let mut named = BTreeMap::<_, Vec<_>>::new();
         for bucket in listed {

@@ -5,7 +5,6 @@ use super::decision::SeenBucket;
 use super::permit::Permit;
 use crate::auth::caller::Requester;
 use crate::auth::decision::Clearance;
-use crate::auth::label_names;
 use crate::s3::protocol::error::ToS3;
 use client::{BucketError, ListError};
 use messages::accounts::AccessKeyState;
@@ -116,8 +115,7 @@ impl Permit<Whole> {
     pub(crate) async fn own_labels(&self) -> S3Result<(LabelCatalogue, Vec<Label>)> {
         let accounts = self.asker.house.authenticator.accounts();
         let failed = |error| BucketError::from(error).to_s3();
-        let names =
-            LabelCatalogue::of_checked(label_names::read(&*accounts).await.map_err(failed)?);
+        let names = LabelCatalogue::of_checked(accounts.label_names().await.map_err(failed)?);
         let keys = match self.requester() {
             Requester::User(caller) if caller.role_session().is_none() => {
                 let keys = async { accounts.keys(Some(caller.name().to_owned()), None).await };

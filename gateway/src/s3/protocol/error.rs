@@ -16,7 +16,7 @@
 //! NoSuchPart                             InvalidPartNumber           416
 //! QuotaExceeded                          QuotaExceeded               403
 //! Full                                   StorageFull                 507
-//! LevelTooLow                            NotImplemented              501
+//! LevelTooLow, NoSuchCall                NotImplemented              501
 //! Exists                                 BucketAlreadyOwnedByYou or
 //!                                        BucketAlreadyExists         409
 //! NotEmpty                               BucketNotEmpty              409
@@ -98,9 +98,6 @@ impl ToS3 for PutError {
             Self::Full => storage_full(),
             Self::NoDisks(disks) => storage_class::no_disks(disks),
             Self::Length { .. } => S3ErrorCode::IncompleteBody.into(),
-            Self::Refused(
-                ref refused @ (MetadataError::LevelTooLow(_) | MetadataError::NoSuchCall),
-            ) => S3Error::with_message(S3ErrorCode::NotImplemented, refused.to_string()),
             Self::Refused(ref refused) => refusal(refused, &self),
             _ => log_and_hide(S3ErrorCode::InternalError, &self),
         }
@@ -176,10 +173,6 @@ impl ToS3 for BucketError {
             Self::NoSuchBucket => S3ErrorCode::NoSuchBucket.into(),
             Self::Exists { .. } => S3ErrorCode::BucketAlreadyExists.into(),
             Self::NotEmpty => S3ErrorCode::BucketNotEmpty.into(),
-            // Older metadata servers do not know all calls about buckets.
-            Self::Refused(
-                ref refused @ (MetadataError::LevelTooLow(_) | MetadataError::NoSuchCall),
-            ) => S3Error::with_message(S3ErrorCode::NotImplemented, refused.to_string()),
             Self::Refused(ref refused @ MetadataError::BucketHasDatasets) => {
                 S3Error::with_message(S3ErrorCode::BucketNotEmpty, refused.to_string())
             }
@@ -219,6 +212,10 @@ fn refusal(refused: &MetadataError, error: &(dyn Error + 'static)) -> S3Error {
             with_reason(s3_error!(AccessDenied, "{LOCKED}"), Reason::ObjectLocked)
         }
         MetadataError::BucketChanged => bucket_changed(),
+        // An upgrade is not finished.
+        MetadataError::LevelTooLow(_) | MetadataError::NoSuchCall => {
+            S3Error::with_message(S3ErrorCode::NotImplemented, refused.to_string())
+        }
         MetadataError::BucketNotLockable => not_lockable(),
         MetadataError::TransferRefused(why) => transfer_refused(why.clone()),
         MetadataError::RecordErased(found) => record_erased(found.is_certain),
@@ -440,9 +437,9 @@ mod tests {
         is(PutError::NoSuchUpload, "NoSuchUpload", 404);
         let exceeded = PutError::QuotaExceeded(ExceededQuota::TenantObjects);
         is(exceeded, "QuotaExceeded", 403);
-        let level = PutError::Refused(MetadataError::LevelTooLow(7));
-        is(level, "NotImplemented", 501);
         for (refused, code, status) in [
+            (MetadataError::LevelTooLow(11), "NotImplemented", 501),
+            (MetadataError::NoSuchCall, "NotImplemented", 501),
             (MetadataError::VersionLocked, "AccessDenied", 403),
             (MetadataError::BucketNotLockable, "InvalidRequest", 400),
             (MetadataError::LockNeedsVersions, "InvalidBucketState", 409),
@@ -456,8 +453,6 @@ mod tests {
         let owner = String::from("someone");
         is(BucketError::Exists { owner }, "BucketAlreadyExists", 409);
         is(BucketError::NotEmpty, "BucketNotEmpty", 409);
-        let level = BucketError::Refused(MetadataError::LevelTooLow(7));
-        is(level, "NotImplemented", 501);
         let length = ByteCount::new(7);
         let range = GetError::RangeNotSatisfiable { length }.to_s3();
         assert_eq!(range.status_code(), Some(StatusCode::RANGE_NOT_SATISFIABLE));
