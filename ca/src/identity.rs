@@ -7,7 +7,7 @@
 //! ```
 //!
 //! CLUSTER is 32 hex digits. NODE is a decimal number, and absent if the holder is no server. LABEL is the label as it
-//! is shown, with hyphens for spaces. An earlier build does not recognise a name with a label, and refuses it.
+//! is shown, with hyphens for spaces.
 //!
 //! The DNS name is never resolved. TLS compares it, so that a caller notices if an address leads to another server.
 

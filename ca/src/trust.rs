@@ -183,7 +183,7 @@ impl TrustState {
         let accepts_new = match list.holders.get(&(role, holder.number())) {
             Some(known) if known.keys.contains(&holder.key) => return TrustStatus::Trusted,
             Some(known) => known.others,
-            // The list does not name this role as closed, because earlier builds could not read it then.
+            // The list never names this role as closed. It is closed together with that of operators.
             None if role == CertificateRole::Auditor => {
                 !list.closed.contains(&CertificateRole::Operator)
             }

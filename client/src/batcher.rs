@@ -19,7 +19,7 @@ use std::hash::Hash;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// How long a batch of a lane with up to 8 requests waits for a turn. The exchanges before it may wait for a slow sync, a long path or a broken connection.
 const LONGEST_WAIT: Duration = Duration::from_millis(3);
@@ -27,8 +27,6 @@ const LONGEST_WAIT: Duration = Duration::from_millis(3);
 const WAIT_PER_REQUEST: Duration = Duration::from_micros(375);
 /// Further requests do not add to the wait, which is 24 ms then.
 const MOST_WAITED_FOR: u32 = 64;
-/// A server of a build without such exchanges is asked again after this time. It may have been upgraded.
-const ASK_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
 /// Requests, and where their answers go.
 pub(crate) type Waiting<R, A> = Vec<(R, oneshot::Sender<A>)>;
@@ -68,10 +66,6 @@ struct Batch<R, A> {
     waiting: Mutex<Option<Waiting<R, A>>>,
     full: Notify,
 }
-
-/// When a server last said that it does not know a type of shared exchanges.
-#[derive(Default)]
-pub(crate) struct LastRefusal(Mutex<Option<Instant>>);
 
 impl<D: Eq + Hash, R: Clone + Send + 'static, A: Send + 'static> Lanes<D, R, A> {
     pub(crate) fn new(turns: u32, most: usize) -> Self {
@@ -220,22 +214,11 @@ impl<R, A> Batch<R, A> {
     }
 }
 
-impl LastRefusal {
-    pub(crate) fn note(&self) {
-        *self.0.lock() = Some(Instant::now());
-    }
-
-    pub(crate) fn is_recent(&self) -> bool {
-        let last = *self.0.lock();
-        last.is_some_and(|at| at.elapsed() < ASK_AGAIN_AFTER)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use futures::future::join_all;
-    use tokio::time::sleep;
+    use tokio::time::{Instant, sleep};
 
     /// The size of the exchange in which a request is answered. An exchange takes `time`.
     async fn answer(lanes: &Lanes<(), (), usize>, time: Duration) -> usize {

@@ -69,7 +69,7 @@ impl Client {
         Ok(self.context.execute(send).await?)
     }
 
-    /// The buckets with a name: at most one for each label. A metadata server of an older build returns only one.
+    /// The buckets with a name: at most one for each label.
     ///
     /// # Errors
     /// When the metadata service does not answer.
@@ -86,13 +86,7 @@ impl Client {
             metadata.buckets_named(name.clone())
         });
         let named = metadata.call(|| lookups.look_up(name, call)).await;
-        if named != Err(MetadataError::NoSuchCall) {
-            return named.inspect(|named| self.context.bucket_memory.remember(name, named));
-        }
-        match metadata.call(|| metadata.bucket(name.clone())).await {
-            Err(MetadataError::NoSuchBucket) => Ok(Vec::new()),
-            found => Ok(vec![found?]),
-        }
+        named.inspect(|named| self.context.bucket_memory.remember(name, named))
     }
 
     /// All buckets, in the order of their names.
@@ -104,8 +98,7 @@ impl Client {
         Ok(metadata.call(|| metadata.buckets()).await?)
     }
 
-    /// A page of an owner's buckets, in the order of their names. A metadata server of an older build returns all
-    /// buckets.
+    /// A page of an owner's buckets, in the order of their names. A metadata server of 0.5.0 returns all buckets.
     ///
     /// # Errors
     /// When the metadata service does not answer.

@@ -111,12 +111,8 @@ impl ClientContext {
     pub(crate) async fn has_feature_level(&self, level: u32) -> Result<bool, MetadataError> {
         let (known, metadata) = (&self.feature_level, &self.metadata);
         if known.load(Ordering::Relaxed) < level {
-            match metadata.call(|| metadata.feature_level()).await {
-                Ok(reported) => _ = known.fetch_max(reported, Ordering::Relaxed),
-                // Its build is older than every level that is asked for.
-                Err(MetadataError::NoSuchCall) => {}
-                Err(error) => return Err(error),
-            }
+            let reported = metadata.call(|| metadata.feature_level()).await?;
+            known.fetch_max(reported, Ordering::Relaxed);
         }
         Ok(known.load(Ordering::Relaxed) >= level)
     }

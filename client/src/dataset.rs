@@ -122,7 +122,7 @@ impl Client {
         Ok(metadata.call(|| metadata.datasets(bucket)).await?)
     }
 
-    /// The versions of a bucket that have these ids. A metadata server of an older build returns all versions.
+    /// The versions of a bucket that have these ids. A metadata server of 0.5.0 returns all versions.
     ///
     /// # Errors
     /// When the metadata service does not answer.

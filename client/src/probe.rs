@@ -24,9 +24,8 @@ use types::background::essential;
 use types::placement::{Group, GroupState, GroupTable};
 use types::{DiskId, Profile};
 
-/// Before the leader is asked again: after a failure, and while it runs an earlier build.
+/// Before the leader is asked again after a failure.
 const FAILURE_PAUSE: Duration = Duration::from_millis(200);
-const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(2);
 /// How long the disks of a group may take, and how long the last ones may take once enough have answered.
 const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 const LATE_DISK_GRACE: Duration = Duration::from_millis(500);
@@ -78,7 +77,6 @@ async fn run(context: Arc<ClientContext>, targets: Option<ProbeTargets>) {
                 Ok(round) => {
                     _ = asked.send_if_modified(|known| std::mem::replace(known, round) != round)
                 }
-                Err(MetadataError::NoSuchCall) => sleep(UNSUPPORTED_PAUSE).await,
                 Err(_) => sleep(FAILURE_PAUSE).await,
             }
         }
@@ -178,12 +176,7 @@ async fn try_disks(groups: &[&Group], disks: &dyn DiskProbes, block: &Bytes) -> 
         };
         answers.ask(group, disks, block).await;
         if answers.allow(group) {
-            return match answers.count(group, |answer| *answer == Ok(true))
-                >= group.profile.min_write_quorum()
-            {
-                true => ProbeOutcome::Passed,
-                false => ProbeOutcome::Untried("storage servers run an earlier build".to_owned()),
-            };
+            return ProbeOutcome::Passed;
         }
     }
     let refusals: Vec<String> = answers
@@ -198,12 +191,12 @@ async fn try_disks(groups: &[&Group], disks: &dyn DiskProbes, block: &Bytes) -> 
     })
 }
 
-/// For each disk that was asked: whether it was tried, or why it has failed.
+/// For each disk that was asked: why it has failed, if it has.
 #[derive(Default)]
-struct DiskAnswers(BTreeMap<DiskId, Result<bool, PutError>>);
+struct DiskAnswers(BTreeMap<DiskId, Result<(), PutError>>);
 
 impl DiskAnswers {
-    fn count(&self, group: &Group, counts: impl Fn(&Result<bool, PutError>) -> bool) -> usize {
+    fn count(&self, group: &Group, counts: impl Fn(&Result<(), PutError>) -> bool) -> usize {
         let answers = group
             .members
             .iter()
@@ -237,8 +230,9 @@ impl DiskAnswers {
         let mut deadline = Instant::now() + DISK_TIMEOUT;
         while let Ok(Some((disk, answer))) = timeout_at(deadline, asked.next()).await {
             let answer = match answer {
-                Ok(Some(read)) if read != block => Err(PutError::DiskFailed { disk }),
-                answer => answer.map(|read| read.is_some()),
+                Ok(Some(read)) if read == block => Ok(()),
+                Ok(_) => Err(PutError::DiskFailed { disk }),
+                Err(refused) => Err(refused),
             };
             self.0.insert(disk, answer);
             if self.allow(group) {
@@ -256,7 +250,7 @@ mod tests {
     use types::GroupId;
     use types::placement::{Epoch, GroupMember};
 
-    /// A letter for each disk: `.` sound, `a` absent, `f` filled by shards, `h` hangs, `w` reads wrong bytes, `o` older.
+    /// A letter for each disk: `.` sound, `a` absent, `f` filled by shards, `h` hangs, `w` reads wrong bytes.
     struct Disks(&'static str);
 
     impl DiskProbes for Disks {
@@ -273,7 +267,6 @@ mod tests {
                 }),
                 b'h' => return std::future::pending().boxed(),
                 b'w' => Ok(Some(Bytes::from_static(b"other"))),
-                b'o' => Ok(None),
                 _ => Ok(Some(block)),
             };
             std::future::ready(answer).boxed()
@@ -305,7 +298,6 @@ mod tests {
             (".f.....", "disk1 is full"),
             (".ah....", "disk1 is not available"),
             (".ww....", "disk2 failed"),
-            (".oo....", "earlier build"),
         ] {
             let outcome = try_disks(
                 &[&group(0), &group(1)],

@@ -2,8 +2,7 @@
 
 use crate::{Nearness, RemoteMetadata, StorageNodes};
 use messages::jobs::JobRecord;
-use messages::metadata::MetadataError;
-use messages::trouble::{Advice, DiskWriteTime, GatewayVitals, Trouble, Vitals};
+use messages::trouble::{DiskWriteTime, GatewayVitals, Trouble, Vitals};
 use messages::{MetadataService, UpkeepService};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -14,8 +13,6 @@ use types::NodeId;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const LOCAL_SERVERS_INTERVAL: Duration = Duration::from_secs(5);
-/// While the leader runs an earlier build.
-const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(3);
 /// An election or the search for a detour takes less.
 const LEADER_MISSED_AFTER: Duration = Duration::from_secs(8);
 
@@ -47,11 +44,10 @@ impl VitalsReporter {
     /// Does not end.
     pub async fn run_for_storage(self, disks: impl Fn() -> Vec<DiskWriteTime>) {
         loop {
-            let answer = self
-                .metadata
-                .note_vitals(self.node, self.vitals(), disks())
-                .await;
-            sleep(pause_after(&answer)).await;
+            let report = self.metadata.note_vitals(self.node, self.vitals(), disks());
+            // The next report replaces one that has failed.
+            drop(report.await);
+            sleep(INTERVAL).await;
         }
     }
 
@@ -68,17 +64,12 @@ impl VitalsReporter {
                     near: nearness.report(),
                 };
                 let answer = self.metadata.note_gateway_vitals(self.node, report).await;
-                let pause = pause_after(&answer);
-                let advice = match answer {
-                    Err(MetadataError::NoSuchCall) => Some(Advice::default()),
-                    answer => answer.ok(),
-                };
-                if let Some(advice) = advice {
+                if let Ok(advice) = answer {
                     *fitness.0.lock() = (Instant::now(), advice.step_aside);
                     missed.send_replace(advice.silent_servers);
                     nearness.set_gateways(advice.near_gateways);
                 }
-                sleep(pause).await;
+                sleep(INTERVAL).await;
             }
         };
         let ask = async {
@@ -103,13 +94,6 @@ impl VitalsReporter {
         vitals.complaints.extend(rpc::pulse::complaint());
         vitals.jobs = (self.jobs)();
         vitals
-    }
-}
-
-fn pause_after<T>(answer: &Result<T, MetadataError>) -> Duration {
-    match answer {
-        Err(MetadataError::NoSuchCall) => UNSUPPORTED_PAUSE,
-        _ => INTERVAL,
     }
 }
 

@@ -130,7 +130,7 @@ pub struct NewAccessKey {
 /// Which users, access keys, groups, roles or policies a caller needs, if not all.
 ///
 /// It only saves work, and the caller still picks from the answer. A list to which a selection does not apply is answered
-/// in full, and servers of earlier builds always answer in full.
+/// in full, and servers of 0.5.0 always answer in full.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Selection {
     /// Those with these names. For access keys, these are ids.

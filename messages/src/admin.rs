@@ -59,7 +59,7 @@ pub struct MetadataMember {
     /// How many milliseconds its wall clock is ahead of the leader's, as far as is known.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub clock_ahead_ms: i64,
-    /// `None` while it does not answer the leader, and from earlier builds.
+    /// `None` while it does not answer the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub row_cache: Option<super::row_cache::RowCacheState>,
     /// What is half broken about it or its links.
@@ -174,7 +174,7 @@ pub struct ServerKeys {
     /// Settings that are the same on every metadata server.
     #[zeroize(skip)]
     pub settings: ServerSettings,
-    /// The other settings of the server that answers, such as those of backups and the audit. Empty from older builds.
+    /// The other settings of the server that answers, such as those of backups and the audit.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub shared_settings: String,
 }
@@ -208,7 +208,7 @@ pub struct ServerInfo {
     pub admitted: WallTime,
     /// Whether it was removed from the cluster, so that its certificate is refused.
     pub removed: bool,
-    /// When it was removed. Earlier builds do not say it.
+    /// When it was removed, if that was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_at: Option<WallTime>,
     /// Whether it is refused since the metadata was restored, until an operator admits it again.
@@ -323,7 +323,7 @@ pub struct SlotDistribution {
     /// Whether an operator has stopped the cluster from spreading groups and balancing disks by itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
-    /// The profiles that have groups, without fallback profiles. Empty from older builds.
+    /// The profiles that have groups, without fallback profiles.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub profiles: Vec<Profile>,
     /// The racks without which all data can be read and uploads go on, if all other disks serve.
@@ -405,9 +405,7 @@ service! {
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn remove_server(node: NodeId) -> ();
         /// The existing access keys whose secrets a gateway has received since feature level 7. They can still be used
-        /// at other gateways after this one was removed. Servers of older builds answer [`MetadataError::NoSuchCall`].
-        ///
-        /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+        /// at other gateways after this one was removed.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn learnt_keys(gateway: NodeId) -> Vec<AccessKeyInfo>;
         /// Removes a lost or stolen server at once, although its disks have slots. Their data cannot be read then.
@@ -440,10 +438,7 @@ service! {
         /// Creates a token with which one server of this role may join within this many seconds.
         #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
         fn create_token(role: ServerRole, seconds: u64) -> NewToken;
-        /// Creates a token for one gateway, which will only get keys that this label dominates. Servers of older builds
-        /// answer [`MetadataError::NoSuchCall`].
-        ///
-        /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+        /// Creates a token for one gateway, which will only get keys that this label dominates.
         #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
         fn create_gateway_token(label: Label, seconds: u64) -> NewToken;
         /// Tokens, except for those that expired long ago.
@@ -475,8 +470,7 @@ service! {
         /// leader.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
         fn backed_up(by: NodeId, name: String) -> BackupProgress;
-        /// Writes a whole backup in one call, for earlier builds. It is refused if it takes longer than a call may
-        /// take.
+        /// Writes a whole backup in one call. It is refused if it takes longer than a call may take.
         #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
         fn backup(name: String) -> BackupInfo;
         /// Whether no data is deleted from disks since a restore.
@@ -501,7 +495,7 @@ service! {
         /// What healing, moves and repairs do now, or why they wait.
         #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
         fn healing_status() -> HealingStatus;
-        /// What it would harm to stop some servers now. Servers of older builds do not know the call.
+        /// What it would harm to stop some servers now.
         #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
         fn may_stop(question: StopQuestion) -> StopAnswer;
         /// Declares a maintenance that ends after so many seconds of cluster time, or ends it now.

@@ -142,7 +142,7 @@ pub trait Transport: Send + Sync + 'static {
     }
 }
 
-/// For whom a call was made, as its body says beside the arguments. Earlier builds do not say it.
+/// For whom a call was made, as its body says beside the arguments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct CallOrigins {
     /// One for all that the call wants, or one for each thing. `None`: it is not known.

@@ -125,7 +125,7 @@ pub struct ProbeReport {
     pub asked: Option<u64>,
     /// The last round that it has finished.
     pub ended: Option<(u64, ProbeOutcome)>,
-    /// False up to version 0.4.0.
+    /// Always true. Leaders of 0.5.0 read it.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub reads_even_shards: bool,
 }
@@ -144,7 +144,7 @@ pub enum ProbeOutcome {
 /// Lets a gateway try a disk without storing a shard.
 pub trait DiskProbes: Send + Sync + 'static {
     /// Writes [`PROBE_BYTES`] to the disk durably, and returns what is read back. It is refused as a shard would be.
-    /// `None`: the storage server runs an earlier build.
+    /// `None`: nothing was read back, so the disk has failed.
     fn probe(&self, disk: DiskId, block: Bytes) -> BoxFuture<'_, Result<Option<Bytes>, PutError>>;
 }
 

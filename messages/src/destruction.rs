@@ -324,7 +324,7 @@ pub struct DestructionReceipt {
     /// The buckets that had copies of the targets when these were deleted. The copies stay readable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<CopyHolder>,
-    /// Which other copies there may be, for people. Earlier builds do not say it, and name no copies.
+    /// Which other copies there may be, for people. Receipts of earlier builds lack it, and name no copies.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub unknown_copies: String,
     /// What had left for other sites: of the buckets that were named, or of all if nothing was.
@@ -366,7 +366,7 @@ service! {
         /// Searches for the buckets that have copies of a target, or copies of those, from a position on.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn find_copies(target: DestructionTarget, from: Option<CopyPosition>) -> CopyPage;
-        /// The buckets from which anything was copied. Servers of older builds answer `NoSuchCall`.
+        /// The buckets from which anything was copied. Servers of 0.5.0 answer `NoSuchCall`.
         #[call(Idempotent, by: Operator, audit: Read, scope: none)]
         fn copy_sources() -> Vec<Bucket>;
         /// Resolves a takedown, in all buckets.

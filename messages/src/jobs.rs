@@ -54,7 +54,7 @@ pub struct JobError {
 pub struct ServerJobs {
     pub server: NodeId,
     pub role: ServerRole,
-    /// `None`: not known, because the server is silent or runs an earlier build.
+    /// `None`: not known, because the server is silent.
     pub jobs: Option<Vec<JobRecord>>,
 }
 

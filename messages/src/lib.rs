@@ -75,8 +75,8 @@ use std::sync::LazyLock;
 
 /// The calls of all services of the metadata servers.
 ///
-/// A new service for operators gets a prefix below `/members/`. There an earlier build answers that it does not know a
-/// call; elsewhere it refuses the operator.
+/// A new service for operators gets a prefix below `/members/`. There the previous release answers that it does not
+/// know a call; elsewhere it refuses the operator.
 pub fn all_calls() -> impl Iterator<Item = &'static CallSpec> {
     let services = [
         metadata_calls::CALLS,

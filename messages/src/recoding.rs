@@ -58,7 +58,7 @@ pub struct RecodeRequest {
     pub failed: Vec<(BlobId, RecodeFailure)>,
     /// How many more it takes.
     pub most: u32,
-    /// False up to version 0.4.0. Such a gateway ignores the cut of a profile.
+    /// Always true. Without it, a leader of 0.5.0 hands out no blobs with an even cut.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub knows_cuts: bool,
 }
@@ -208,9 +208,7 @@ pub struct BucketSpace {
 }
 
 service! {
-    /// Gives stored data another profile. Servers of older builds answer [`MetadataError::NoSuchCall`].
-    ///
-    /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+    /// Gives stored data another profile.
     pub trait Recodings at "/members/recodings/" in recoding_calls {
         /// Begins to recode a bucket or a data set version. A bucket gets the goal for new uploads at once.
         #[call(Idempotent, by: Operator, audit: BucketCommand("recodes the bucket"), scope: none)]

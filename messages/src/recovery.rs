@@ -211,9 +211,7 @@ pub enum GiveUpStep {
 }
 
 service! {
-    /// Records what operators keep for a restore. Servers of older builds answer [`MetadataError::NoSuchCall`].
-    ///
-    /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+    /// Records what operators keep for a restore.
     pub trait Recovery at "/members/recovery/" in recovery_calls {
         /// Whether the cluster could be restored.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]

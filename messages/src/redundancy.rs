@@ -71,7 +71,7 @@ impl ClusterHealth {
         }
     }
 
-    /// Whether a disk that is away has slots. Earlier builds do not say it, and then it counts as having some.
+    /// Whether a disk that is away has slots. A disk that is not listed counts as having some.
     pub fn needs(&self, disk: DiskId) -> bool {
         let listed = self.away.iter().find(|away| away.disk == disk);
         listed.is_none_or(|away| away.slots > 0)

@@ -37,8 +37,7 @@ pub const MAX_USER_SESSION_SECONDS: u32 = 129_600;
 /// How long a session lasts at most that another role's session has asked for, in seconds.
 pub const MAX_CHAINED_SESSION_SECONDS: u32 = 3600;
 
-/// How the access keys of sessions from a directory begin, in the place of `ASIA`. So gateways of earlier builds refuse
-/// them. These would ignore the claims, and would give the label to an access key.
+/// How the access keys of sessions from a directory begin, in the place of `ASIA`.
 pub const DIRECTORY_KEY_PREFIX: &str = "ASID";
 
 /// Whether a text is allowed as the name of a role's session: 2 to 64 letters, digits and `+=,.@_-`.
@@ -89,10 +88,9 @@ pub enum SessionOrigin {
     /// An identity provider of this tenant knows who it is. The session gets the default label.
     WebIdentity {
         tenant: TenantId,
-        /// Who it is, as `PROVIDER:SUBJECT`. Earlier builds do not say it.
+        /// Who it is, as `PROVIDER:SUBJECT`.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         identity: String,
-        /// Earlier builds do not say them.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         claims: Option<Claims>,
     },

@@ -19,7 +19,7 @@
 //! | `scope` | what limits a gateway to its label, or a storage server to its disks: see [`scoped_call`](crate::scoped_call) |
 //!
 //! No part has a default. The names of a call and of its arguments are sent, so they never change. An argument that is added
-//! later has `#[serde(default, skip_serializing_if = …)]` before it. Servers of earlier builds ignore it.
+//! later has `#[serde(default, skip_serializing_if = …)]` before it. Servers of the previous release ignore it.
 //!
 //! The declaration becomes the trait, whose methods return a [`MetadataFuture`](super::metadata::MetadataFuture), and its
 //! implementation for [`RemoteServices`](super::calls::RemoteServices). A module and a macro, both named `usage_calls`

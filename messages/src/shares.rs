@@ -115,7 +115,7 @@ pub struct UserReport {
     /// The same for the ceiling of its tenant.
     pub tenant_held_back: Measures<bool>,
     pub rows: Vec<ReportedRow>,
-    /// The same traffic by person, if the user is a role with people. Earlier builds neither send nor read this.
+    /// The same traffic by person, if the user is a role with people.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub people: Vec<PersonReport>,
 }
@@ -155,7 +155,7 @@ pub struct Allotments {
 pub struct UserAllotment {
     pub user: Allotment,
     pub tenant: Allotment,
-    /// In the order of [`UserReport::people`]. An earlier build sends none.
+    /// In the order of [`UserReport::people`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub people: Vec<Allotment>,
     /// The role's weight at this gateway by the people who wait here, in millionths. `None`: it is spread evenly.

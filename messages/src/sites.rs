@@ -141,7 +141,7 @@ pub struct OutstandingErasure {
 pub struct SitesReport {
     pub sites: Vec<Site>,
     pub approvals: Vec<ExportApproval>,
-    /// The buckets of the approvals, as far as they exist. Earlier builds send none.
+    /// The buckets of the approvals, as far as they exist. Servers of 0.5.0 send none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub buckets: Vec<Bucket>,
     pub lags: Vec<ReplicationLag>,

@@ -95,13 +95,12 @@ pub struct DiskCapacityReport {
     /// For how many seconds it has accepted no writes, or failed repeatedly. `None` if it is sound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_seconds: Option<u64>,
-    /// `None` from earlier builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<DiskContent>,
     /// Whether it has no room for more shards.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub full: bool,
-    /// For how long it has been open. `None` from earlier builds.
+    /// For how long it has been open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub open_seconds: Option<u64>,
 }
@@ -147,7 +146,7 @@ pub struct CoveredRun {
     pub last_segments: u32,
     /// Whether its blob is deleted and disks have delete tasks for it. Its shards may be gone.
     pub condemned: bool,
-    /// Whether its blob is deleted, so that its shards are not repaired any more. Earlier builds do not say it.
+    /// Whether its blob is deleted, so that its shards are not repaired any more.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dead: bool,
     /// Slots in which shards of it are known to be missing.
@@ -179,7 +178,7 @@ pub struct ClusterHealth {
     /// Present while the oldest of them is overdue. It assumes that all of them are due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaiming: Option<super::usage::WalkProgress>,
-    /// Whether the metadata could be restored. `None` from older builds, and from servers that write no backups.
+    /// Whether the metadata could be restored. `None` from servers that write no backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
@@ -191,10 +190,10 @@ pub struct ClusterHealth {
     /// disks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub class_profiles: Vec<Profile>,
-    /// `None` while no disk is away, nothing is moved or repaired, and operators have set nothing; and from older builds.
+    /// `None` while no disk is away, nothing is moved or repaired, and operators have set nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healing: Option<HealingStatus>,
-    /// Each disk that the caller has named as unavailable. Empty from earlier builds.
+    /// Each disk that the caller has named as unavailable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub away: Vec<DiskLoss>,
     /// Voters and readers among the metadata servers that do not answer the leader.
@@ -221,13 +220,11 @@ service! {
         /// The group table, unless its version is still `known`.
         #[call(ReadOnly, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
         fn table(known: u64) -> Option<GroupTable>;
-        /// The changes of the group table since version `known`, and whether tasks wait. Servers of older builds do not
-        /// know the call: use [`UpkeepNews::since`].
+        /// The changes of the group table since version `known`, and whether tasks wait.
         #[call(ReadOnly, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
         fn news(known: u64) -> UpkeepNews;
         /// Reports the sizes of slots that have changed, for at most [`MAX_TASKS`] disks. To be repeated from time to
-        /// time, also without any. When the answer changes, the leader has forgotten all earlier reports. Servers of
-        /// older builds do not know the call.
+        /// time, also without any. When the answer changes, the leader has forgotten all earlier reports.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_slot_sizes(disks))]
         fn note_slot_sizes(disks: Vec<SlotSizes>) -> u64;
         /// The delete tasks of a disk that follow the task `after`, group by group. At most [`MAX_TASKS`].
@@ -254,13 +251,11 @@ service! {
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
         fn moved(disk: DiskId, done: MoveTask) -> ();
         /// Reports the capacity of a node's disks, and which accept no writes. To be repeated from time to time. At
-        /// most [`MAX_TASKS`] reports. Servers of older builds answer [`MetadataError::NoSuchCall`].
-        ///
-        /// [`MetadataError::NoSuchCall`]: super::metadata::MetadataError::NoSuchCall
+        /// most [`MAX_TASKS`] reports.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_reports(notes))]
         fn note_disks(notes: Vec<DiskCapacityReport>) -> ();
         /// Reports what moves and repairs do on a node's disks, and returns how they should go on. To be repeated from
-        /// time to time. At most [`MAX_TASKS`] reports. Servers of older builds do not know the call.
+        /// time to time. At most [`MAX_TASKS`] reports.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_progress(disks))]
         fn note_progress(disks: Vec<DiskProgress>) -> RepairOrders;
         /// Reports shards that are missing or damaged on a disk, so that their runs become repair tasks. Shards of
@@ -279,15 +274,13 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
         fn health(away: Vec<DiskId>) -> ClusterHealth;
         /// Has every gateway write and read, unless it did within `max_age_ms`, and asks every metadata server how far it
-        /// is. Takes up to three seconds. Servers of older builds do not know the call.
+        /// is. Takes up to three seconds.
         #[call(Idempotent, by: Metadata | Gateway | Storage, audit: Routine, scope: none)]
         fn checkup(max_age_ms: u64) -> Checkup;
-        /// Reports what a storage server notices in its own work. To be repeated every few seconds. Servers of older builds
-        /// do not know the call.
+        /// Reports what a storage server notices in its own work. To be repeated every few seconds.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_id(server))]
         fn note_vitals(server: NodeId, vitals: Vitals, disks: Vec<DiskWriteTime>) -> ();
-        /// Reports what the scrub of a disk has found, for the log of events. Servers of older builds do not know the
-        /// call.
+        /// Reports what the scrub of a disk has found, for the log of events.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
         fn note_scrub(disk: DiskId, news: ScrubNews) -> ();
         /// Allocates an id for a disk. It is written on the disk before the disk is admitted.
@@ -301,11 +294,10 @@ service! {
         /// become repair tasks. If the call fails, it has to be repeated with the same disks.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: replaceable(lost, new))]
         fn replace_disk(lost: DiskId, new: Disk) -> ();
-        /// The cluster's setting `admit_empty_disks`. Servers of older builds do not know the call.
+        /// The cluster's setting `admit_empty_disks`.
         #[call(ReadOnly, by: Metadata | Storage, audit: Routine, scope: none)]
         fn admits_empty_disks() -> bool;
         /// Reports that a storage server has admitted a disk without an operator, perhaps in the place of another one.
-        /// Servers of older builds do not know the call.
         #[call(Idempotent, by: Metadata | Storage, audit: Routine, scope: own_disk(disk))]
         fn note_found_disk(disk: DiskId, replaced: Option<DiskId>) -> ();
         /// The replacement of a lost disk. It may not have all slots yet.

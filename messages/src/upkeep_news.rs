@@ -1,7 +1,5 @@
 //! What a storage server asks for every second, and the sizes of slots that it reports.
 
-use super::UpkeepService;
-use super::metadata::MetadataError;
 use serde::{Deserialize, Serialize};
 use types::id::{DiskId, GroupId};
 use types::placement::TableUpdate;
@@ -23,30 +21,6 @@ pub struct UpkeepNews {
 pub struct WaitingTasks {
     pub deletes: bool,
     pub repairs: bool,
-}
-
-impl WaitingTasks {
-    /// For a server that cannot tell.
-    pub const ANY: Self = Self {
-        deletes: true,
-        repairs: true,
-    };
-}
-
-impl UpkeepNews {
-    /// Asks for the news since a version of the group table. A server of an older build sends the whole table.
-    ///
-    /// # Errors
-    /// When the service does not answer.
-    pub async fn since(known: u64, service: &dyn UpkeepService) -> Result<Self, MetadataError> {
-        match service.news(known).await {
-            Err(MetadataError::NoSuchCall) => Ok(Self {
-                table: service.table(known).await?.map(TableUpdate::Whole),
-                waiting: WaitingTasks::ANY,
-            }),
-            news => news,
-        }
-    }
 }
 
 /// The bytes in the slots of a disk, when it was last compared with the metadata.

@@ -190,7 +190,7 @@ pub enum QuotaHolder {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketKeyVersions {
-    /// The version for new data. 0 if the server is of an older build, which does not report it.
+    /// The version for new data.
     pub present: u32,
     /// Earlier versions that are still needed for stored data.
     pub older: Vec<u32>,

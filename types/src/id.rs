@@ -45,13 +45,6 @@ pub enum IdError {
         /// The expected kind.
         kind: &'static str,
     },
-    /// It is hexadecimal with a hyphen, as earlier builds showed ids. Read as decimal, it would name something else.
-    #[error("{text} is in hexadecimal, as earlier versions showed it; that is {name} now")]
-    Hexadecimal {
-        text: String,
-        /// The present name of that id.
-        name: String,
-    },
 }
 
 /// The name of an id without its kind.
@@ -81,18 +74,7 @@ fn parse_number(text: &str) -> Option<u64> {
 
 /// Parses an id of a kind, with or without the kind before its number.
 fn parse_id(kind: &'static str, text: &str) -> Result<u64, IdError> {
-    if let Some(id) = parse_number(text.strip_prefix(kind).unwrap_or(text)) {
-        return Ok(id);
-    }
-    let (before, digits) = text.split_once('-').unwrap_or_default();
-    let same = before == kind || (before == "node" && kind == "server");
-    match u64::from_str_radix(digits, 16) {
-        Ok(id) if same => Err(IdError::Hexadecimal {
-            text: text.to_owned(),
-            name: format!("{kind}{}", number(id)),
-        }),
-        _ => Err(IdError::NotANumber { kind }),
-    }
+    parse_number(text.strip_prefix(kind).unwrap_or(text)).ok_or(IdError::NotANumber { kind })
 }
 
 macro_rules! allocated_id {
@@ -274,7 +256,7 @@ mod tests {
         }
     }
 
-    /// A text that could mean another disk is refused, above all the hexadecimal ids of earlier builds.
+    /// A text that could mean another disk is refused.
     #[test]
     fn other_texts_are_refused() {
         let refused = |text: &str| text.parse::<DiskId>().unwrap_err().to_string();
@@ -293,6 +275,7 @@ mod tests {
             "r1",
             "3r1r1",
             "disk-",
+            "disk-11",
             "18446744073709551616",
         ] {
             let message = refused(text);
@@ -301,9 +284,6 @@ mod tests {
                 "{text}"
             );
         }
-        assert!(refused("disk-11").ends_with("that is disk17 now"));
-        let server = "node-b".parse::<NodeId>().unwrap_err().to_string();
-        assert!(server.ends_with("that is server11 now"), "{server}");
     }
 
     #[test]

@@ -35,7 +35,6 @@ use futures::future::{BoxFuture, join_all};
 use messages::checkup::DiskProbes;
 use messages::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
 use messages::trouble::Complaint;
-use messages::upkeep_news::UpkeepNews;
 use messages::{ShardStore, UpkeepService};
 use parking_lot::{Mutex, RwLock};
 use rpc::AddressResolver;
@@ -223,7 +222,7 @@ impl StorageNodes {
             (0, Some(_)) => WHOLE_TABLE_TIMEOUT,
             _ => TABLE_TIMEOUT,
         };
-        match timeout(patience, UpkeepNews::since(version, &*self.upkeep)).await {
+        match timeout(patience, self.upkeep.news(version)).await {
             Ok(Ok(news)) => match news.table {
                 Some(TableUpdate::Whole(table)) => self.update_table(&table),
                 Some(TableUpdate::Changes { version, disks, .. }) => {

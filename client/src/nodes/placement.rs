@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use types::id::{DiskId, GroupId, NodeId};
-use types::placement::{Epoch, Group, GroupState, GroupTable, TableUpdate};
+use types::placement::{Epoch, Group, GroupState, GroupTable};
 use types::profile::{DiskClass, MAX_SHARDS, Profile};
 
 /// In a large table, this many random groups are compared for each choice.
@@ -93,14 +93,7 @@ impl PlacementCache {
             return Ok(known);
         }
         let changes = || self.metadata.table_update(known.version);
-        let whole = || self.metadata.group_table(known.version);
-        let update = match self.metadata.call(changes).await {
-            Err(MetadataError::NoSuchCall) => {
-                self.metadata.call(whole).await?.map(TableUpdate::Whole)
-            }
-            update => update?,
-        };
-        if let Some(update) = update {
+        if let Some(update) = self.metadata.call(changes).await? {
             let newer = IndexedTable::new(update.applied_to(&known));
             *self.known.write() = Arc::new(newer);
         }

@@ -178,11 +178,7 @@ impl RemoteStorageNode {
         };
         match self.pool.call(&request, MAX_RESPONSE_BYTES).await {
             Ok((StatusCode::OK, read)) => Ok(Some(read)),
-            Ok((status, body)) => match codec::decode(&body) {
-                Ok(refused) => Err(refused),
-                Err(_) if status == StatusCode::NOT_FOUND => Ok(None),
-                Err(_) => Err(PutError::Unanswered { disk }),
-            },
+            Ok((_, body)) => Err(codec::decode(&body).unwrap_or(PutError::Unanswered { disk })),
             Err(_) => Err(PutError::DiskUnavailable { disk }),
         }
     }

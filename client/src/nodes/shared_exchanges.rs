@@ -4,7 +4,7 @@
 //! waits neither for a timer nor for an earlier exchange. Writes have a [lane](crate::batcher) for each disk, so a slow
 //! disk delays no write to another one.
 
-use crate::batcher::{Batcher, Lanes, LastRefusal, Waiting};
+use crate::batcher::{Batcher, Lanes, Waiting};
 use bytes::Bytes;
 use futures::TryFutureExt;
 use messages::shard_batches::{
@@ -24,19 +24,13 @@ use types::{DiskId, codec};
 const WRITE_TURNS: u32 = 2;
 
 pub(super) struct SharedReads {
-    route: Arc<BatchRoute>,
+    pool: Arc<ConnectionPool>,
     batcher: Batcher<ReadShard, Result<Bytes, ReadError>>,
 }
 
 pub(super) struct SharedWrites {
-    route: Arc<BatchRoute>,
-    lanes: Lanes<DiskId, PutShard, Result<Bytes, PutError>>,
-}
-
-/// The way to one server for one type of batches.
-struct BatchRoute {
     pool: Arc<ConnectionPool>,
-    refusal: LastRefusal,
+    lanes: Lanes<DiskId, PutShard, Result<Bytes, PutError>>,
 }
 
 /// A request that can share an exchange with others of its type.
@@ -57,18 +51,18 @@ type Reply<R> = oneshot::Sender<Outcome<R>>;
 impl SharedReads {
     pub(super) fn new(pool: Arc<ConnectionPool>) -> Self {
         Self {
-            route: BatchRoute::new(pool),
+            pool,
             batcher: Batcher::new(MAX_REQUESTS),
         }
     }
 
     /// `None` if the read has to be sent by itself.
     pub(super) async fn read(&self, read: ReadShard) -> Option<Result<Bytes, ReadError>> {
-        if read.blocks > MAX_READ_BLOCKS || self.route.refusal.is_recent() {
+        if read.blocks > MAX_READ_BLOCKS {
             return None;
         }
-        let route = Arc::clone(&self.route);
-        let together = move |waiting| exchange::<ReadShard>(route, waiting);
+        let pool = Arc::clone(&self.pool);
+        let together = move |waiting| exchange::<ReadShard>(pool, waiting);
         self.batcher.send(read, yield_now(), together).await
     }
 }
@@ -76,7 +70,7 @@ impl SharedReads {
 impl SharedWrites {
     pub(super) fn new(pool: Arc<ConnectionPool>) -> Self {
         Self {
-            route: BatchRoute::new(pool),
+            pool,
             lanes: Lanes::new(WRITE_TURNS, MAX_REQUESTS),
         }
     }
@@ -87,23 +81,14 @@ impl SharedWrites {
         put: PutShard,
         by_itself: impl FnOnce(PutShard) -> F,
     ) -> Result<(), PutError> {
-        if put.payload.len() > MAX_PAYLOAD_BYTES || self.route.refusal.is_recent() {
+        if put.payload.len() > MAX_PAYLOAD_BYTES {
             return by_itself(put).await;
         }
-        let (disk, route) = (put.disk, Arc::clone(&self.route));
-        let together = move |waiting| exchange::<PutShard>(route, waiting);
+        let (disk, pool) = (put.disk, Arc::clone(&self.pool));
+        let together = move |waiting| exchange::<PutShard>(pool, waiting);
         let by_itself = move |put: PutShard| by_itself(put).map_ok(|()| Bytes::new());
         let stored = self.lanes.send(disk, put, together, by_itself);
         stored.await.map(drop)
-    }
-}
-
-impl BatchRoute {
-    fn new(pool: Arc<ConnectionPool>) -> Arc<Self> {
-        Arc::new(Self {
-            pool,
-            refusal: LastRefusal::default(),
-        })
     }
 }
 
@@ -142,14 +127,14 @@ impl Batched for PutShard {
         }
     }
 
-    /// A server of an earlier build closes the connection without reading the body, and its 404 may get lost in that.
+    /// If the exchange broke off, the write is sent again by itself. Storing the same shard twice does no harm.
     fn error_after(&self, failure: &CallError) -> Option<PutError> {
         let away = PutError::DiskUnavailable { disk: self.disk };
         matches!(failure, CallError::NotSent { .. }).then_some(away)
     }
 }
 
-async fn exchange<R: Batched>(route: Arc<BatchRoute>, waiting: Waiting<R, Outcome<R>>) {
+async fn exchange<R: Batched>(pool: Arc<ConnectionPool>, waiting: Waiting<R, Outcome<R>>) {
     if waiting.len() < R::FEWEST {
         return;
     }
@@ -173,16 +158,12 @@ async fn exchange<R: Batched>(route: Arc<BatchRoute>, waiting: Waiting<R, Outcom
         }
         Ok(())
     };
-    let ended = route.pool.call_in_pieces(&request, take).await;
+    let ended = pool.call_in_pieces(&request, take).await;
     if let Some((reply, result)) = last {
         drop(reply.send(result));
     }
     let refusal = match &ended {
         Ok((StatusCode::OK, _)) => return,
-        Ok((StatusCode::NOT_FOUND, _)) => {
-            route.refusal.note();
-            return;
-        }
         Ok((_, body)) => codec::decode::<R::Error>(body).ok(),
         Err(error) => {
             tracing::debug!(%error, "a storage server did not answer");

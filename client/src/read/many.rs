@@ -327,10 +327,8 @@ impl ClientContext {
         let ask = || self.metadata.lookups(lookups.clone());
         match self.metadata.call(ask).await {
             Ok(answers) if answers.len() == count => answers,
-            // An older server.
-            Ok(_) | Err(MetadataError::NoSuchCall) => {
-                join_all(lookups.into_iter().map(|lookup| self.look_up(lookup))).await
-            }
+            // Nothing says which lookups the answers belong to.
+            Ok(_) => join_all(lookups.into_iter().map(|lookup| self.look_up(lookup))).await,
             Err(error) => vec![Err(error); count],
         }
     }

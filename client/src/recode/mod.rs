@@ -82,11 +82,7 @@ async fn run(context: Arc<ClientContext>) {
             Ok(orders) => orders,
             Err(error) => {
                 tracing::debug!(%error, "no blobs to recode were given");
-                let pause = match error {
-                    MetadataError::NoSuchCall => UNSUPPORTED_PAUSE,
-                    _ => FAILURE_PAUSE,
-                };
-                (ask_at, got_tasks) = (Instant::now() + pause, false);
+                (ask_at, got_tasks) = (Instant::now() + FAILURE_PAUSE, false);
                 continue;
             }
         };

@@ -1,9 +1,8 @@
 //! Commits of objects that share calls to the leader.
 //!
 //! Each commit gets the status and the body that a call of its own would have got, so it is repeated by the same rules.
-//! What always holds: a commit of a batch is sent again by itself only if the server has carried out none of the batch.
 
-use crate::batcher::{Lanes, LastRefusal, Waiting};
+use crate::batcher::{Lanes, Waiting};
 use bytes::Bytes;
 use messages::calls::Call;
 use messages::commit_batches::{COMMITS_PATH, CommitAnswers, CommitBatch, MAX_COMMITS};
@@ -22,71 +21,60 @@ type Response = Result<(StatusCode, Bytes), CallError>;
 
 pub(super) struct CommitBatcher {
     lanes: Lanes<Option<NodeId>, Bytes, Response>,
-    refusal: Arc<LastRefusal>,
 }
 
 impl CommitBatcher {
     pub(super) fn new() -> Self {
         Self {
             lanes: Lanes::new(TURNS, MAX_COMMITS),
-            refusal: Arc::default(),
         }
     }
 
     /// Whether a call may share a request with others.
-    pub(super) fn takes(&self, call: &Call) -> bool {
-        call.path == commit_object::PATH
-            && call.body.len() <= MAX_SHARED_BYTES
-            && !self.refusal.is_recent()
+    pub(super) fn takes(call: &Call) -> bool {
+        call.path == commit_object::PATH && call.body.len() <= MAX_SHARED_BYTES
     }
 
     pub(super) async fn commit(&self, leader: &Arc<Channel>, body: Bytes) -> Response {
-        let (channel, refusal) = (Arc::clone(leader), Arc::clone(&self.refusal));
-        let together = move |waiting| call_together(channel, refusal, waiting);
+        let channel = Arc::clone(leader);
+        let together = move |waiting| call_together(channel, waiting);
         let by_itself = move |body: Bytes| leader.call(commit_object::PATH, full_body(body));
         let server = leader.peer().node;
         self.lanes.send(server, body, together, by_itself).await
     }
 }
 
-async fn call_together(
-    leader: Arc<Channel>,
-    refusal: Arc<LastRefusal>,
-    waiting: Waiting<Bytes, Response>,
-) {
+async fn call_together(leader: Arc<Channel>, waiting: Waiting<Bytes, Response>) {
     let (commits, replies): (Vec<Bytes>, Vec<oneshot::Sender<Response>>) =
         waiting.into_iter().unzip();
     let body = full_body(codec::encode(&CommitBatch { commits }));
     let response = leader.call(COMMITS_PATH, body).await;
-    let Some(responses) = split(response, replies.len()) else {
-        refusal.note();
-        return;
-    };
+    let responses = split(response, replies.len());
     for (reply, response) in replies.into_iter().zip(responses) {
         drop(reply.send(response));
     }
 }
 
-/// The response for each of `count` commits. `None`: the server has refused the request, as earlier builds do.
-fn split(response: Response, count: usize) -> Option<Vec<Response>> {
-    let answers = match response {
-        Ok((StatusCode::OK, body)) => codec::decode::<CommitAnswers>(&body),
-        Ok((StatusCode::NOT_FOUND | StatusCode::FORBIDDEN, _)) => return None,
-        other => return Some(vec![other; count]),
+/// The response for each of `count` commits.
+fn split(response: Response, count: usize) -> Vec<Response> {
+    let body = match response {
+        Ok((StatusCode::OK, body)) => body,
+        other => return vec![other; count],
     };
-    match answers {
+    match codec::decode::<CommitAnswers>(&body) {
         Ok(Ok(answers)) if answers.len() == count => {
             let responses = answers.into_iter().map(|answer| {
                 let status = StatusCode::from_u16(answer.status);
                 Ok((status.unwrap_or(StatusCode::BAD_GATEWAY), answer.body))
             });
-            Some(responses.collect())
+            responses.collect()
         }
-        Ok(Err(_)) => None,
+        // An error has the same encoding in the answer to every call.
+        Ok(Err(_)) => vec![Ok((StatusCode::OK, body)); count],
         // This status leaves the outcome unknown.
         _ => {
             let text = Bytes::from_static(b"the answer to several commits cannot be read");
-            Some(vec![Ok((StatusCode::BAD_GATEWAY, text)); count])
+            vec![Ok((StatusCode::BAD_GATEWAY, text)); count]
         }
     }
 }
@@ -97,7 +85,7 @@ mod tests {
     use messages::commit_batches::CommitAnswer;
     use messages::metadata::MetadataError;
 
-    /// Commits go by themselves only after a response that proves that none was carried out.
+    /// Each commit gets its own answer. A response to the whole batch counts for each of its commits.
     #[test]
     fn responses_by_cases() {
         let answers = |statuses: &[u16]| {
@@ -107,22 +95,22 @@ mod tests {
             };
             codec::encode::<CommitAnswers>(&Ok(statuses.iter().map(answer).collect()))
         };
-        let refused = codec::encode::<CommitAnswers>(&Err(MetadataError::NoSuchCall));
+        let refused = codec::encode::<CommitAnswers>(&Err(MetadataError::SessionExpired));
         for (status, body, expected) in [
-            (200, answers(&[200, 421]), Some(vec![200, 421])),
-            (200, answers(&[200]), Some(vec![502, 502])),
-            (200, b"rubbish".to_vec(), Some(vec![502, 502])),
-            (421, Vec::new(), Some(vec![421, 421])),
-            (200, refused, None),
-            (404, Vec::new(), None),
-            (403, Vec::new(), None),
+            (200, answers(&[200, 421]), [200, 421]),
+            (200, answers(&[200]), [502, 502]),
+            (200, b"rubbish".to_vec(), [502, 502]),
+            (421, Vec::new(), [421, 421]),
+            (403, Vec::new(), [403, 403]),
         ] {
             let response = Ok((StatusCode::from_u16(status).unwrap(), body.into()));
-            let statuses = split(response, 2).map(|responses| {
-                let statuses = responses.into_iter().map(|it| it.unwrap().0.as_u16());
-                statuses.collect::<Vec<_>>()
-            });
+            let responses = split(response, 2).into_iter();
+            let statuses: Vec<u16> = responses.map(|it| it.unwrap().0.as_u16()).collect();
             assert_eq!(statuses, expected, "{status}");
+        }
+        for response in split(Ok((StatusCode::OK, refused.into())), 2) {
+            let answer: Result<u64, MetadataError> = codec::decode(&response.unwrap().1).unwrap();
+            assert_eq!(answer, Err(MetadataError::SessionExpired));
         }
     }
 }

@@ -25,11 +25,9 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use types::{NodeId, ObjectKey};
 
 /// Calls in flight to one server that need not be full. With four, eight readers hardly share a call.
@@ -37,9 +35,6 @@ use types::{NodeId, ObjectKey};
 const MAX_CALLS: usize = 2;
 /// The same with the full ones, on the smallest machine.
 const MAX_FULL_CALLS: usize = 4;
-/// After a server did not know calls for several lookups, they are tried again only after this time. The server may run
-/// a newer build by then.
-const BATCH_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// A kind of lookup. Only lookups of one kind share a call.
 pub(crate) trait Query: Clone + Send + Sync + 'static {
@@ -124,8 +119,6 @@ struct SharedQueue<Q: Query> {
 struct QueueState<Q: Query> {
     /// An entry for each server that ever got lookups.
     lanes: BTreeMap<Replica, Lane<Q>>,
-    /// Until then each lookup is sent by itself.
-    unbatched_until: Option<Instant>,
 }
 
 /// The server whose share a lookup is. `None`: one server gets all.
@@ -138,8 +131,6 @@ struct Lane<Q: Query> {
 
 /// How a lookup is sent.
 enum LookupRoute<Q: Query> {
-    /// By itself, because the server knows no calls for several.
-    Unbatched,
     /// In a call of its own, which counts as one of those in flight.
     OwnCall,
     /// Together with others.
@@ -154,11 +145,6 @@ impl<Q: Query> QueueState<Q> {
             in_flight: 0,
             waiting: VecDeque::new(),
         })
-    }
-
-    fn is_batching_off(&self) -> bool {
-        self.unbatched_until
-            .is_some_and(|until| Instant::now() < until)
     }
 }
 
@@ -186,7 +172,6 @@ impl<Q: Query> LookupBatcher<Q> {
                 metadata,
                 state: Mutex::new(QueueState {
                     lanes: BTreeMap::new(),
-                    unbatched_until: None,
                 }),
                 most_calls: machine.scaled(MAX_FULL_CALLS),
             }),
@@ -200,7 +185,6 @@ impl<Q: Query> LookupBatcher<Q> {
         let metadata = &*self.shared.metadata;
         let replica = metadata.replica_for(lookup.key());
         let answer = match self.shared.route(&lookup, replica) {
-            LookupRoute::Unbatched => return lookup.ask(metadata).await,
             LookupRoute::OwnCall => {
                 let _in_flight = CallInFlight(self, replica);
                 return lookup.ask(metadata).await;
@@ -258,9 +242,6 @@ async fn send_batches<Q: Query>(
 impl<Q: Query> SharedQueue<Q> {
     fn route(&self, lookup: &Q, replica: Replica) -> LookupRoute<Q> {
         let mut state = self.state.lock();
-        if state.is_batching_off() {
-            return LookupRoute::Unbatched;
-        }
         let lane = state.lane(replica);
         if lane.in_flight < MAX_CALLS {
             lane.in_flight += 1;
@@ -282,16 +263,11 @@ impl<Q: Query> SharedQueue<Q> {
     /// A call has ended. Returns the lookups of the call that takes its place. Without any, the place is given up.
     fn next_call(&self, replica: Replica) -> Vec<QueuedLookup<Q>> {
         let mut state = self.state.lock();
-        let most = if state.is_batching_off() {
-            1
-        } else {
-            MAX_LOOKUPS
-        };
         let lane = state.lane(replica);
         // Lookups that were given up meanwhile are not sent.
         lane.waiting.retain(|queued| !queued.caller.is_closed());
-        let count = lane.waiting.len().min(most);
-        if count == 0 || (lane.in_flight > MAX_CALLS && count < most) {
+        let count = lane.waiting.len().min(MAX_LOOKUPS);
+        if count == 0 || (lane.in_flight > MAX_CALLS && count < MAX_LOOKUPS) {
             lane.in_flight -= 1;
             return Vec::new();
         }
@@ -314,10 +290,6 @@ impl<Q: Query> SharedQueue<Q> {
                     lookups = count,
                     "a shared lookup was answered in part"
                 );
-                Vec::new()
-            }
-            Err(MetadataError::NoSuchCall) => {
-                self.state.lock().unbatched_until = Some(Instant::now() + BATCH_RETRY_AFTER);
                 Vec::new()
             }
             Err(error) => vec![Err(error); count],

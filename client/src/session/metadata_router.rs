@@ -46,8 +46,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// What a server answers to a call that is not for the caller's role. Callers get it as `NotApproved`.
 pub const ROLE_REFUSED: &str = "your certificate's role does not allow this call";
-/// The same, from a server of version 0.1.0.
-const EARLIER_ROLE_REFUSED: &str = "this is not for your role";
 
 /// The metadata service of servers that are reached over the wire.
 pub type RemoteMetadata = RemoteServices<MetadataRouter>;
@@ -193,7 +191,7 @@ impl MetadataRouter {
             match local.and_then(|(local, server)| local.call(server, call)) {
                 Some(answer) => Ok(answer.await),
                 // Boxed, so that other calls do not carry its size.
-                None if self.commits.takes(call) => {
+                None if CommitBatcher::takes(call) => {
                     let body = Bytes::copy_from_slice(&call.body);
                     Box::pin(self.commits.commit(&channel, body)).await
                 }
@@ -226,7 +224,7 @@ fn interpret(call: &Call, channel: &Channel, status: StatusCode, answer: Bytes) 
             }
             _ => Ok(answer.into()),
         }),
-        403 if answer == ROLE_REFUSED || answer == EARLIER_ROLE_REFUSED => {
+        403 if answer == ROLE_REFUSED => {
             Ok(Err(MetadataError::NotApproved(ROLE_REFUSED.to_owned())))
         }
         404 => Ok(Err(MetadataError::NoSuchCall)),

@@ -2,7 +2,7 @@
 
 use crate::error::{GetError, KeyRefusal};
 use crate::retry::MetadataCaller;
-use messages::metadata::{MetadataError, NamedKey};
+use messages::metadata::NamedKey;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -43,8 +43,7 @@ impl NamedKeyCache {
             Ok(NamedKey::Active(key)) => key,
             Ok(NamedKey::Disabled) => return Err(KeyRefusal::NamedKeyDisabled.into()),
             Ok(NamedKey::PendingRemoval) => return Err(KeyRefusal::NamedKeyPendingRemoval.into()),
-            // An earlier build has no named keys.
-            Ok(_) | Err(MetadataError::NoSuchCall) => return Err(KeyRefusal::NoNamedKey.into()),
+            Ok(_) => return Err(KeyRefusal::NoNamedKey.into()),
             Err(error) => return Err(error.into()),
         };
         let mut keys = self.keys.lock();

@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 const OBJECTS: usize = 20;
 const AT_ONCE: usize = 400;
-/// The most calls in flight that are not full, the most with the full ones, and the most lookups in one call.
+/// The most calls in flight that are not full, and the most lookups in one call.
 const CALLS: u64 = 2;
-const FULL_CALLS: u64 = 4;
 const LONGEST: u64 = 64;
 
 fn name(number: usize) -> String {
@@ -74,49 +73,21 @@ async fn many_share_few_calls() {
 }
 
 #[tokio::test]
-async fn a_bucket_with_versions_shares_calls_where_the_server_can() {
+async fn a_bucket_with_versions_shares_calls() {
     let mut world = world().await;
     world.set_versioning(Versioning::Enabled).await;
     all_are_answered(&world).await;
     let calls = ["lookup_version", "lookup_versions"].map(|call| world.service.calls(call));
     assert_eq!(calls, [CALLS, (AT_ONCE as u64 - CALLS).div_ceil(LONGEST)]);
-    world.service.forget_lookups();
-    all_are_answered(&world).await;
 }
 
-/// If a shared call fails, all its lookups are repeated. A server of an older build gets each lookup in a call of its
-/// own.
+/// If a shared call fails, all its lookups are repeated.
 #[tokio::test]
 async fn failed_calls_fail_nobody() {
     let world = world().await;
     world.service.fail_next(3);
     all_are_answered(&world).await;
     assert!(world.service.calls("lookups") > 1);
-
-    let world = self::world().await;
-    world.service.forget_lookups();
-    all_are_answered(&world).await;
-    let refused = world.service.calls("lookups");
-    assert!((1..=FULL_CALLS).contains(&refused), "{refused}");
-    all_are_answered(&world).await;
-    assert_eq!(
-        world.service.calls("lookups"),
-        refused,
-        "shared calls are not tried again at once"
-    );
-}
-
-/// A server of an older build returns one bucket with a name, or none.
-#[tokio::test]
-async fn an_older_server_tells_of_one_bucket() {
-    let world = World::new("4+2");
-    world.service.forget_lookups();
-    let named = async |name: &str| {
-        let name = name.to_owned().try_into().unwrap();
-        world.client.buckets_named(&name).await.unwrap()
-    };
-    assert_eq!(named("bucket").await, std::slice::from_ref(&world.bucket));
-    assert_eq!(named("another").await, []);
 }
 
 /// A lookup that is given up does not stop others, whether it waits or its call is in flight.

@@ -95,7 +95,7 @@ async fn ranges_are_exact() {
     }
 }
 
-/// Lookups share calls, and each fails by itself. An older server gets each in a call of its own.
+/// Lookups share calls, and each fails by itself.
 #[tokio::test]
 async fn lookups_share_calls() {
     let (world, _) = filled("4+2").await;
@@ -106,27 +106,20 @@ async fn lookups_share_calls() {
             _ => ("100", LookupRange::All),
         })
         .collect();
-    for older in [false, true] {
-        let before = world.service.calls("lookup");
-        let shared_before = world.service.calls("lookups");
-        if older {
-            world.service.forget_lookups();
-        }
-        for (number, answer) in locate(&world, &wanted).await.into_iter().enumerate() {
-            let length = ByteCount::new(100);
-            match (number % 3, answer) {
-                (0, Err(GetError::NoSuchObject)) => {}
-                (1, Err(GetError::RangeNotSatisfiable { length: known })) if known == length => {}
-                (2, Ok(located)) => assert_eq!(located.length(), 100),
-                (_, answer) => panic!("{number}: {:?}", answer.err()),
-            }
-        }
-        assert_eq!(world.service.calls("lookup") > before, older);
-        if !older {
-            // A call takes 64 lookups.
-            assert_eq!(world.service.calls("lookups") - shared_before, 4);
+    let before = world.service.calls("lookup");
+    let shared_before = world.service.calls("lookups");
+    for (number, answer) in locate(&world, &wanted).await.into_iter().enumerate() {
+        let length = ByteCount::new(100);
+        match (number % 3, answer) {
+            (0, Err(GetError::NoSuchObject)) => {}
+            (1, Err(GetError::RangeNotSatisfiable { length: known })) if known == length => {}
+            (2, Ok(located)) => assert_eq!(located.length(), 100),
+            (_, answer) => panic!("{number}: {:?}", answer.err()),
         }
     }
+    assert_eq!(world.service.calls("lookup"), before);
+    // A call takes 64 lookups.
+    assert_eq!(world.service.calls("lookups") - shared_before, 4);
 }
 
 /// Neighbours in a shard are read at once, and a segment that several ranges share is read once.

@@ -22,8 +22,6 @@ use types::{ClusterId, HostAddress, NodeId, codec};
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 /// The path of the calls that the tests make. The router itself makes others.
 const ANY_CALL: &str = "/any";
-/// This server knows no batches of commits.
-const EARLIER_BUILD: u64 = 77;
 /// A call that takes longer than a router waits without overtime.
 const SLOW_CALL: &str = "/slow";
 
@@ -60,9 +58,6 @@ impl Service for Fake {
                 COMMITS_PATH => {
                     self.batches.fetch_add(1, SeqCst);
                     let body = rpc::collect_body(body, 1 << 20).await.unwrap();
-                    if self.id == EARLIER_BUILD {
-                        return make_response(StatusCode::NOT_FOUND, "there is no such call");
-                    }
                     let CommitBatch { commits } = codec::decode(&body).unwrap();
                     let answer = |body| CommitAnswer { status: 200, body };
                     codec::encode::<CommitAnswers>(&Ok(commits.into_iter().map(answer).collect()))
@@ -150,31 +145,28 @@ async fn answered(servers: &MetadataRouter) -> u64 {
     answer.unwrap()
 }
 
-/// Commits that are made together share a call, and each gets its own answer. A server of an earlier build gets them one
-/// by one, after one try.
+/// Commits that are made together share a call, and each gets its own answer.
 #[tokio::test]
-async fn commits_share_calls_where_the_server_knows_that() {
-    for (id, batches) in [(1, 3), (EARLIER_BUILD, 1)] {
-        let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
-        let (fake, listener) = start(&authority, id, 10).await;
-        let place = (id, listener.address());
-        *fake.told.lock().unwrap() = told(5, id, 40, &[place]);
-        let servers = gateway(&authority, place, &[]);
-        assert_eq!(answered(&servers).await, id);
-        for count in [1, 20, 20, 20] {
-            let commit = |number: u8| {
-                servers.send(Call {
-                    path: commit_object::PATH,
-                    body: vec![number],
-                    repeat: RetrySafety::Idempotent,
-                })
-            };
-            let answers = futures::future::join_all((0..count).map(commit)).await;
-            let expected: Vec<_> = (0..count).map(|number| Ok(vec![number])).collect();
-            assert_eq!(answers, expected);
-        }
-        assert_eq!(fake.batches.load(SeqCst), batches);
+async fn commits_share_calls() {
+    let authority = Authority::load(&Authority::generate().unwrap()).unwrap();
+    let (fake, listener) = start(&authority, 1, 10).await;
+    let place = (1, listener.address());
+    *fake.told.lock().unwrap() = told(5, 1, 40, &[place]);
+    let servers = gateway(&authority, place, &[]);
+    assert_eq!(answered(&servers).await, 1);
+    for count in [1, 20, 20, 20] {
+        let commit = |number: u8| {
+            servers.send(Call {
+                path: commit_object::PATH,
+                body: vec![number],
+                repeat: RetrySafety::Idempotent,
+            })
+        };
+        let answers = futures::future::join_all((0..count).map(commit)).await;
+        let expected: Vec<_> = (0..count).map(|number| Ok(vec![number])).collect();
+        assert_eq!(answers, expected);
     }
+    assert_eq!(fake.batches.load(SeqCst), 3);
 }
 
 /// All configured servers may have been replaced. A remembered server then reports the present ones.

@@ -85,7 +85,7 @@ async fn a_service_that_repeats_calls_gets_each_once() {
     let world = World::new("4+2");
     world.put("object", b"small", 1 << 20).await.unwrap();
     // The client's own first call must not take the failure.
-    eventually(|| world.service.calls("group_table") > 0).await;
+    eventually(|| world.service.calls("table_update") > 0).await;
     world.service.claim_to_repeat_calls();
     world.service.fail_next(1);
     let away = world.get("object", LookupRange::All).await;

@@ -238,28 +238,6 @@ async fn tags_belong_to_a_version() {
     assert!(matches!(set.await, Err(PutError::DeleteMarker { .. })));
 }
 
-/// Metadata servers that do not know the call for guards are asked by the calls that they know.
-#[tokio::test]
-async fn guards_come_from_earlier_builds_too() {
-    let mut world = World::new("4+2");
-    world.set_versioning(Versioning::Enabled).await;
-    let first = world.put_version(b"first").await;
-    world.put_version(b"second").await;
-    let (client, bucket, object) = (&world.client, &world.bucket, key("object"));
-    let tags = Tags(vec![("class".into(), "restricted".into())]);
-    let set = client.set_version_tags(bucket, object.clone(), first, tags.clone());
-    set.await.unwrap();
-    let tags_of = async |version| {
-        let found = client.object_guards(bucket, &object, version).await;
-        found.unwrap().map(|guards| guards.tags)
-    };
-    assert_eq!(tags_of(first).await, Some(tags));
-    assert_eq!(tags_of(None).await, Some(Tags::default()));
-    assert_eq!(tags_of(NULL).await, None);
-    world.delete_version(None).await;
-    assert_eq!(tags_of(None).await, None);
-}
-
 /// An unversioned bucket needs no call that it did not need before.
 #[tokio::test]
 async fn an_unversioned_bucket_costs_no_further_call() {

@@ -130,8 +130,7 @@ service! {
         /// The group table, unless its version is still `known`.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]
         fn group_table(known: u64) -> Option<GroupTable>;
-        /// The changes of the group table since version `known`, if there are any. Servers of older builds answer
-        /// [`MetadataError::NoSuchCall`].
+        /// The changes of the group table since version `known`, if there are any.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: none)]
         fn table_update(known: u64) -> Option<TableUpdate>;
 
@@ -143,17 +142,16 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
                scope: own_request(request.request), write(request.bucket))]
         fn delete_bucket(request: DeleteBucket) -> ();
-        /// One of the buckets that [`Self::buckets_named`] returns. For gateways of older builds.
+        /// One of the buckets that [`Self::buckets_named`] returns. Gateways do not ask for it any more.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: instead first_covered_bucket)]
         fn bucket(name: BucketName) -> Bucket;
-        /// The buckets with a name. There is at most one for each label. Servers of older builds answer
-        /// [`MetadataError::NoSuchCall`].
+        /// The buckets with a name. There is at most one for each label.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: then covered)]
         fn buckets_named(name: BucketName) -> Vec<Bucket>;
         /// All buckets, in the order of their names.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: then covered)]
         fn buckets() -> Vec<Bucket>;
-        /// A page of an owner's buckets, in the order of their names. Servers of older builds answer
+        /// A page of an owner's buckets, in the order of their names. Servers of 0.5.0 answer
         /// [`MetadataError::NoSuchCall`].
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: covered_label(query.label))]
         fn list_buckets(query: ListBuckets) -> Vec<Bucket>;
@@ -174,7 +172,7 @@ service! {
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_one(request))]
         fn lookup(request: Lookup) -> LocatedObject;
         /// Looks up to [`MAX_LOOKUPS`] objects up at one moment, each as [`Self::lookup`] does. The answers are in the
-        /// order of the requests. Servers of older builds answer [`MetadataError::NoSuchCall`].
+        /// order of the requests.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_each(requests))]
         fn lookups(requests: Vec<Lookup>) -> Vec<Result<LocatedObject, MetadataError>>;
         /// Lists a bucket. Linearizable.
@@ -239,8 +237,7 @@ service! {
         /// Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_one(request))]
         fn lookup_version(request: Lookup, version: Option<ObjectVersion>) -> LocatedVersion;
-        /// As [`Self::lookups`], with a version for each request. Servers of older builds answer
-        /// [`MetadataError::NoSuchCall`].
+        /// As [`Self::lookups`], with a version for each request.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read_each(requests))]
         fn lookup_versions(requests: Vec<Lookup>, names: Vec<Option<ObjectVersion>>)
             -> Vec<Result<LocatedVersion, MetadataError>>;
@@ -324,7 +321,7 @@ service! {
         /// The data set versions of a bucket, the oldest first. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: read(bucket))]
         fn datasets(bucket: BucketId) -> Vec<Dataset>;
-        /// The versions of a bucket that have these ids. Servers of older builds answer [`MetadataError::NoSuchCall`].
+        /// The versions of a bucket that have these ids. Servers of 0.5.0 answer [`MetadataError::NoSuchCall`].
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
         fn selected_datasets(bucket: BucketId, ids: Vec<BucketId>) -> Vec<Dataset>;
         /// Brings a data set version to flash, and keeps it there. `bucket` is the read-only bucket.
@@ -439,16 +436,15 @@ service! {
                scope: covered_label(request.label), read(request.bucket))]
         fn bucket_report(request: BucketReport) -> BucketReportPage;
 
-        /// Blobs for this gateway to recode. Servers of older builds answer [`MetadataError::NoSuchCall`].
+        /// Blobs for this gateway to recode.
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
                scope: own_session(request.session), instead covered_recode_tasks)]
         fn recode_tasks(request: RecodeRequest) -> RecodeOrders;
         /// Returns the round of probes that the leader wants, as soon as the gateway has not been asked for it, or after
-        /// a few seconds. To be repeated all the time. Servers of older builds do not know the call.
+        /// a few seconds. To be repeated all the time.
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine, scope: own_id(gateway))]
         fn next_probe(gateway: NodeId, report: ProbeReport) -> Option<u64>;
-        /// Reports what the gateway notices in its own work. To be repeated every few seconds. Servers of older builds do
-        /// not know the call.
+        /// Reports what the gateway notices in its own work. To be repeated every few seconds.
         #[call(Idempotent, by: Metadata | Gateway, audit: Routine,
                scope: own_id(gateway), own_clearance(report.near), then covered_advice)]
         fn note_gateway_vitals(gateway: NodeId, report: GatewayVitals) -> Advice;

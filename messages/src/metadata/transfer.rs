@@ -287,7 +287,6 @@ pub struct BucketTransfers {
     pub exports: Vec<ExportRecord>,
     pub replications: Vec<ReplicationLag>,
     pub mirror: Option<MirrorStatus>,
-    /// `None`: the metadata server is of an earlier build, and leaves the next two empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection: Option<Protection>,
     /// The versions that show just what the bucket has now.

@@ -236,7 +236,7 @@ fn messages_about_signing_in_stay_the_same() {
     golden("device-login", &login);
 }
 
-/// A gateway of an earlier build sends no claims, and its request still reads.
+/// A request without claims still reads.
 #[test]
 fn claims_of_a_web_identity_are_optional() {
     #[derive(serde::Serialize)]

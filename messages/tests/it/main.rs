@@ -170,7 +170,10 @@ fn the_group_table() {
     };
     let news = [changes, TableUpdate::Whole(table(moving))].map(|update| UpkeepNews {
         table: Some(update),
-        waiting: WaitingTasks::ANY,
+        waiting: WaitingTasks {
+            deletes: true,
+            repairs: true,
+        },
     });
     golden("upkeep-news", &news);
 }

@@ -2,8 +2,8 @@
 //!
 //! A quarter of the listener's connections are divided equally among its callers, and each answer tells its caller the
 //! number. More would only let more shards wait in the kernel, which drops packets when its memory for TCP runs short. Very
-//! many callers may have up to half; the rest is for callers that do not know their number yet. Callers of earlier builds
-//! ignore it, so when seven eighths of all connections are open, the one that has been idle longest is closed.
+//! many callers may have up to half; the rest is for callers that do not know their number yet. Nothing forces a caller
+//! to heed it, so when seven eighths of all connections are open, the one that has been idle longest is closed.
 
 use ca::Identity;
 use metrics::{Counter, Gauge, counter, gauge};

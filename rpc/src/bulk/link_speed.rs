@@ -40,8 +40,6 @@ pub enum Direction {
 pub enum LinkSpeedError {
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("the server runs an earlier build, which cannot measure its link")]
-    EarlierBuild,
     #[error("the server answered {0}")]
     Refused(StatusCode),
 }
@@ -106,7 +104,6 @@ impl ConnectionPool {
         while Instant::now() < end {
             match self.call_in_pieces(&request, |_| Ok(())).await?.0 {
                 StatusCode::OK => bytes += PIECE_BYTES as u64,
-                StatusCode::NOT_FOUND => return Err(LinkSpeedError::EarlierBuild),
                 other => return Err(LinkSpeedError::Refused(other)),
             }
         }

@@ -48,7 +48,7 @@ impl Turns {
         self.counts.lock().allowed
     }
 
-    /// Takes note of what an answer allows. A server of an earlier build names no number.
+    /// Takes note of what an answer allows. An answer without a number sets no limit.
     pub(super) fn allow(&self, connections: Option<usize>) {
         let allowed = connections.map_or(self.most, |allowed| allowed.max(1).min(self.most));
         let mut counts = self.counts.lock();

@@ -197,7 +197,7 @@ impl Dialer {
         match timeout_at(deadline, echo).await {
             Ok(Ok(())) => Echo::Answered,
             _ if answered > 0 => Echo::Answered,
-            // TLS has refused: the server runs an earlier build, or a certificate is wrong. The link is not the reason.
+            // TLS has refused, as it does if a certificate is wrong. The link is not the reason.
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => Echo::Answered,
             Ok(Err(_)) => Echo::NotConnected,
             Err(_) => Echo::Unanswered,

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A relay carries a whole TLS connection between the caller and the other server. It can neither read nor change a call,
-//! and the other server sees the caller's own certificate. Builds without these protocols refuse the handshake.
+//! and the other server sees the caller's own certificate.
 
 use crate::connection::addresses::TransportStream;
 use crate::connection::throughput::{MinThroughput, StallGuard};
@@ -34,7 +34,7 @@ pub trait Relay: Send + Sync + 'static {
 }
 
 /// The protocols that a caller offers for an echo. Names without meaning make its first message fill a jumbo frame, so
-/// that even the refusal of an earlier build shows that such frames arrive.
+/// that even a refused handshake shows that such frames arrive.
 pub(super) fn echo_offer() -> Vec<Vec<u8>> {
     let filler = vec![b'-'; u8::MAX.into()];
     let mut names = vec![filler.clone(); JUMBO_FRAME_BYTES.div_ceil(filler.len())];

@@ -9,7 +9,6 @@
 
 use super::UpkeepWorker;
 use jobs::{Failure, Job, Outcome, Schedule, Turn};
-use messages::metadata::MetadataError;
 use messages::upkeep::SealedAccess;
 use std::error::Error;
 use std::fmt::Debug;
@@ -84,7 +83,6 @@ impl Job<UpkeepWorker> for TableCopies {
             .await
         {
             Ok(newer) => newer,
-            Err(MetadataError::NoSuchCall) => None,
             Err(error) => {
                 turn.fail(format!("the list of who has access is not copied: {error}"));
                 None

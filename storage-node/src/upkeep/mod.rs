@@ -35,7 +35,6 @@ use futures::future::BoxFuture;
 use jobs::{Jobs, Schedule};
 use messages::metadata::MetadataError;
 use messages::shard_store::{DiskReport, DiskState, PutError, PutShard, ReadError, ReadShard};
-use messages::upkeep_news::UpkeepNews;
 use messages::{ShardStore, UpkeepService};
 use metrics::{Counter, counter};
 use pace::RepairPacer;
@@ -312,7 +311,7 @@ impl UpkeepWorker {
     /// Fetches the newest group table, also for the storage server.
     async fn refresh_table(&self) -> Arc<GroupTable> {
         let known = self.table();
-        let news = UpkeepNews::since(known.version, &*self.upkeep).await;
+        let news = self.upkeep.news(known.version).await;
         let news = news.inspect(|news| self.hints.note(news.waiting));
         match news.map(|news| news.table) {
             Ok(Some(update)) => {

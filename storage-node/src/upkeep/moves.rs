@@ -16,7 +16,6 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::ShardStore;
-use messages::metadata::MetadataError;
 use messages::upkeep::{ChunkCoverage, CoveredRun, MAX_TASKS, MoveTask, RepairTask, RunSlot};
 use parking_lot::Mutex;
 use std::collections::btree_map::Entry;
@@ -120,10 +119,8 @@ impl Job<UpkeepWorker> for CapacityReports {
             return Ok(Outcome::NotDue);
         }
         for notes in worker.node.capacity_reports().chunks(MAX_TASKS as usize) {
-            match worker.upkeep.note_disks(notes.to_vec()).await {
-                // The metadata server runs an older build, which distributes slots without regard to size.
-                Ok(()) | Err(MetadataError::NoSuchCall) => {}
-                Err(error) => turn.fail(error),
+            if let Err(error) = worker.upkeep.note_disks(notes.to_vec()).await {
+                turn.fail(error);
             }
         }
         self.last = Some((Instant::now(), shards));

@@ -8,7 +8,6 @@ use super::{POLL_INTERVAL, UpkeepWorker, serves};
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::ShardStore;
 use messages::healing::{DiskProgress, RepairPace, SoleCopy};
-use messages::metadata::MetadataError;
 use messages::shard_store::DiskReport;
 use messages::upkeep::MAX_TASKS;
 use parking_lot::Mutex;
@@ -69,8 +68,6 @@ impl Job<UpkeepWorker> for ProgressReports {
                     worker.pacer.set(orders.pace);
                     worker.rebuilder.peers.set_away(orders.away);
                 }
-                // The metadata server runs an older build, which has no orders.
-                Err(MetadataError::NoSuchCall) => {}
                 Err(error) => turn.fail(error),
             }
         }

@@ -2,18 +2,14 @@
 
 use crate::face::ClusterCertificates;
 use crate::wire::{blocks, say};
-use crate::world::{CLUSTER, NODE, run};
+use crate::world::run;
 use bytes::Bytes;
-use ca::{PeerCertificate, Role};
-use client::RemoteStorageNode;
-use futures::future::{BoxFuture, join_all, pending, ready};
+use futures::future::{BoxFuture, pending, ready};
 use futures::{FutureExt, StreamExt};
 use messages::ShardStore;
 use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use rpc::bulk::{BulkLimits, BulkListener, PoolLimits};
-use rpc::{AddressBook, CallResponse, Method, Request, Service, StatusCode, make_response};
+use rpc::bulk::PoolLimits;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use strongroom_storage_node::ServeLimits;
 use types::shard::ChunkDescription;
 use types::{DiskId, ShardKey, codec};
@@ -100,48 +96,5 @@ fn only_short_lists_of_short_reads_are_served() {
             let answer = say(&server, tls, &[head.as_bytes(), &body].concat()).await;
             assert_eq!(answer.unwrap(), status);
         }
-    });
-}
-
-/// A server of an earlier build. It counts the requests that it does not know.
-struct Earlier(AtomicUsize);
-
-impl Service for Earlier {
-    fn handle(
-        self: Arc<Self>,
-        _: Arc<PeerCertificate>,
-        request: Request,
-    ) -> BoxFuture<'static, CallResponse> {
-        if request.method() == Method::GET {
-            return ready(make_response(StatusCode::OK, "blocks")).boxed();
-        }
-        self.0.fetch_add(1, SeqCst);
-        ready(make_response(
-            StatusCode::NOT_FOUND,
-            "there is no such resource",
-        ))
-        .boxed()
-    }
-}
-
-/// A server of an earlier build gets its reads one by one, after one try.
-#[test]
-fn earlier_builds_get_single_reads() {
-    run(async {
-        let certificates = ClusterCertificates::new();
-        let own = certificates.of(CLUSTER, Role::Storage, NODE);
-        let tls = own.mutual_tls_server(&[Role::Gateway]).unwrap();
-        let (earlier, address) = (Arc::new(Earlier(0.into())), ([127, 0, 0, 1], 0).into());
-        let listener = BulkListener::bind(address, tls, earlier.clone(), BulkLimits::default());
-        let (listener, book) = (listener.await.unwrap(), AddressBook::default());
-        book.set(NODE, listener.address());
-        let (gateway, limits) = (certificates.gateway(), PoolLimits::default());
-        let node = RemoteStorageNode::new(&gateway, CLUSTER, NODE, Arc::new(book), limits).unwrap();
-        for _ in 0..3 {
-            for result in join_all((0..5).map(|block| node.read(blocks(block, 1)))).await {
-                assert_eq!(result.unwrap(), "blocks");
-            }
-        }
-        assert_eq!(earlier.0.load(SeqCst), 1);
     });
 }

@@ -9,12 +9,13 @@ use messages::ShardStore;
 use messages::calls::{Call, RemoteServices, Transport};
 use messages::metadata::MetadataError;
 use messages::shard_store::{DiskState, PutError, ReadError};
+use messages::upkeep_news::{UpkeepNews, WaitingTasks};
 use rpc::bulk::PoolLimits;
 use rpc::{AddressBook, AddressResolver};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use strongroom_storage_node::{ServeLimits, VolumeLimits};
-use types::placement::{Disk, GroupTable};
+use types::placement::{Disk, GroupTable, TableUpdate};
 use types::profile::DiskClass;
 use types::{DiskId, NodeId, codec};
 
@@ -39,14 +40,16 @@ impl Tables {
 
 impl Transport for &'static Tables {
     fn send(&self, call: Call) -> BoxFuture<'_, Result<Vec<u8>, MetadataError>> {
-        // As an older build.
-        if call.path == "/upkeep/news" {
-            return Box::pin(async { Err(MetadataError::NoSuchCall) });
-        }
-        assert_eq!(call.path, "/upkeep/table");
+        assert_eq!(call.path, "/upkeep/news");
         self.asked.fetch_add(1, Ordering::SeqCst);
-        let table: Result<_, MetadataError> = Ok(Some(self.table.lock().unwrap().clone()));
-        std::future::ready(Ok(codec::encode(&table))).boxed()
+        let news: Result<_, MetadataError> = Ok(UpkeepNews {
+            table: Some(TableUpdate::Whole(self.table.lock().unwrap().clone())),
+            waiting: WaitingTasks {
+                deletes: false,
+                repairs: false,
+            },
+        });
+        std::future::ready(Ok(codec::encode(&news))).boxed()
     }
 }
 

@@ -14,7 +14,7 @@ use messages::scrub::ScrubNews;
 use messages::shard_store::{DiskCheck, DiskReport, PutError, PutShard, ReadError, ReadShard};
 use messages::trouble::{DiskWriteTime, Vitals};
 use messages::upkeep::*;
-use messages::upkeep_news::{SlotSizes, UpkeepNews};
+use messages::upkeep_news::{SlotSizes, UpkeepNews, WaitingTasks};
 use messages::{ShardStore, UpkeepService};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,7 +24,9 @@ use strongroom_storage_node::upkeep::{
     BackgroundShardStore, OrphanHandling, UpkeepConfig, UpkeepWorker,
 };
 use strongroom_storage_node::{DiskDevice, Node, Stamp, VolumeLimits, WatchConfig, stamp};
-use types::placement::{Disk, Epoch, Group, GroupMember, GroupState, GroupTable, Slot};
+use types::placement::{
+    Disk, Epoch, Group, GroupMember, GroupState, GroupTable, Slot, TableUpdate,
+};
 use types::shard::{ChunkDescription, ShardDigest};
 use types::{BlobId, ByteCount, ChunkId, DiskId, GroupId, Profile, ShardKey, block};
 
@@ -142,22 +144,27 @@ fn ready<T: Send + 'static>(value: T) -> MetadataFuture<'static, T> {
 }
 
 impl UpkeepService for Service {
-    fn table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>> {
-        let table = self.known().table();
-        ready((known < table.version).then_some(table))
+    fn table(&self, _: u64) -> MetadataFuture<'_, Option<GroupTable>> {
+        unreachable!("the upkeep gets the table with the news")
     }
 
-    /// As an older build.
-    fn news(&self, _: u64) -> MetadataFuture<'_, UpkeepNews> {
-        async { Err(MetadataError::NoSuchCall) }.boxed()
+    fn news(&self, known: u64) -> MetadataFuture<'_, UpkeepNews> {
+        let table = self.known().table();
+        ready(UpkeepNews {
+            table: (known < table.version).then_some(TableUpdate::Whole(table)),
+            waiting: WaitingTasks {
+                deletes: true,
+                repairs: true,
+            },
+        })
     }
 
     fn admits_empty_disks(&self) -> MetadataFuture<'_, bool> {
-        async { Err(MetadataError::NoSuchCall) }.boxed()
+        unreachable!("nothing is admitted here")
     }
 
     fn note_found_disk(&self, _: DiskId, _: Option<DiskId>) -> MetadataFuture<'_, ()> {
-        async { Err(MetadataError::NoSuchCall) }.boxed()
+        unreachable!("nothing is admitted here")
     }
 
     fn checkup(&self, _: u64) -> MetadataFuture<'_, messages::checkup::Checkup> {
@@ -179,7 +186,7 @@ impl UpkeepService for Service {
     }
 
     fn note_slot_sizes(&self, _: Vec<SlotSizes>) -> MetadataFuture<'_, u64> {
-        async { Err(MetadataError::NoSuchCall) }.boxed()
+        ready(1)
     }
 
     fn deletes(&self, disk: DiskId, after: Option<RunSlot>) -> MetadataFuture<'_, Vec<DeleteTask>> {

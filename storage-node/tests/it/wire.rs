@@ -264,7 +264,7 @@ fn certificates_open_what_they_should() {
 }
 
 /// A removed server gets nothing more: neither on an open connection, nor by resuming a TLS session. Method:
-/// a client that keeps its sessions, like those of earlier builds.
+/// a client that keeps its sessions.
 #[test]
 fn a_removed_server_is_cut_off() {
     run(async {

@@ -144,10 +144,10 @@ fn only_gateways_send_short_lists_of_writes() {
     });
 }
 
-/// A server of an earlier build, with a disk that hangs. It counts the requests that it does not know.
-struct Earlier(AtomicUsize);
+/// A server with a disk that hangs. It counts the shared exchanges for its other disks, and refuses them.
+struct Counting(AtomicUsize);
 
-impl Service for Earlier {
+impl Service for Counting {
     fn handle(
         self: Arc<Self>,
         _: Arc<PeerCertificate>,
@@ -166,42 +166,30 @@ impl Service for Earlier {
     }
 }
 
-async fn earlier() -> (Arc<Earlier>, BulkListener, RemoteStorageNode) {
+async fn counting() -> (Arc<Counting>, BulkListener, RemoteStorageNode) {
     let certificates = ClusterCertificates::new();
     let own = certificates.of(CLUSTER, Role::Storage, NODE);
     let tls = own.mutual_tls_server(&[Role::Gateway]).unwrap();
-    let (earlier, address) = (Arc::new(Earlier(0.into())), ([127, 0, 0, 1], 0).into());
-    let listener = BulkListener::bind(address, tls, earlier.clone(), BulkLimits::default());
+    let (server, address) = (Arc::new(Counting(0.into())), ([127, 0, 0, 1], 0).into());
+    let listener = BulkListener::bind(address, tls, server.clone(), BulkLimits::default());
     let (listener, book) = (listener.await.unwrap(), AddressBook::default());
     book.set(NODE, listener.address());
     let (gateway, limits) = (certificates.gateway(), PoolLimits::default());
     let node = RemoteStorageNode::new(&gateway, CLUSTER, NODE, Arc::new(book), limits).unwrap();
-    (earlier, listener, node)
-}
-
-/// A server of an earlier build gets its writes one by one, after one try.
-#[test]
-fn earlier_builds_get_single_writes() {
-    run(async {
-        let (earlier, _listener, node) = earlier().await;
-        for _ in 0..3 {
-            assert_eq!(put_all(&node, shards(DISK, 5)).await, vec![Ok(()); 5]);
-        }
-        assert_eq!(earlier.0.load(SeqCst), 1);
-    });
+    (server, listener, node)
 }
 
 /// A write waits neither behind those of another user, nor behind those to a disk that hangs. Method: only a write that
-/// has waited is sent in a request that the server does not know.
+/// has waited is sent in a shared exchange.
 #[test]
 fn other_disks_and_users_delay_no_write() {
     run(async {
-        let (earlier, _listener, node) = earlier().await;
+        let (server, _listener, node) = counting().await;
         let mut hanging = put_all(&node, shards(HANGING, 9)).boxed();
         assert!((&mut hanging).now_or_never().is_none());
         let of_user = Share::new(TenantId::new(1)).scope(put_all(&node, shards(DISK, 2)));
         let (of_user, others) = futures::join!(of_user, put_all(&node, shards(DISK, 2)));
         assert_eq!([of_user, others].concat(), vec![Ok(()); 4]);
-        assert_eq!(earlier.0.load(SeqCst), 0);
+        assert_eq!(server.0.load(SeqCst), 0);
     });
 }

@@ -6,13 +6,16 @@ use futures::future::BoxFuture;
 use messages::accounts::Selection;
 use messages::accounts::*;
 use messages::metadata::*;
+use messages::roles::{FoundSession, Role};
 use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
+use messages::trail::RefusedRequest;
 use messages::usage::QuotaCheck;
 use messages::{ShardStore, account_calls, metadata_calls};
 use parking_lot::{Mutex, MutexGuard};
+use types::label_catalogue::LabelEntry;
 use types::lifecycle::{DAY_MS, Expiration, LifecycleRules};
 use types::manifest::{BlobLocation, LocatedExtent};
-use types::placement::GroupTable;
+use types::placement::{GroupTable, TableUpdate};
 use types::secret::DataKey;
 use types::shard::ChunkDescription;
 use types::size::ByteOffset;
@@ -28,6 +31,7 @@ pub(crate) const SECRET: &str = "secret of the fuzzer";
 /// The only bucket.
 pub(crate) const BUCKET: &str = "bucket";
 const USER: &str = "fuzzer";
+const CLUSTER_LEVEL: u32 = 11;
 
 #[derive(Default)]
 pub(crate) struct Service(Mutex<Memory>);
@@ -113,7 +117,8 @@ impl Service {
         })
     }
 
-    fn session<T: Send + 'static>(&self, answer: T) -> MetadataFuture<'_, T> {
+    /// Returns the answer to a call that is not about buckets and objects.
+    fn uncounted<T: Send + 'static>(&self, answer: T) -> MetadataFuture<'_, T> {
         async { Ok(answer) }.boxed()
     }
 }
@@ -136,11 +141,11 @@ impl metadata_calls::Fake for Service {
 
     fn renew_session(&self, id: SessionId) -> MetadataFuture<'_, Session> {
         let ttl_ms = 60_000;
-        self.session(Session { id, ttl_ms })
+        self.uncounted(Session { id, ttl_ms })
     }
 
     fn open_lease(&self, _: SessionId) -> MetadataFuture<'_, WriteLease> {
-        self.session(WriteLease {
+        self.uncounted(WriteLease {
             id: LeaseId::new(1),
             first: ChunkId::new(1),
             count: 1 << 40,
@@ -150,7 +155,7 @@ impl metadata_calls::Fake for Service {
     }
 
     fn close_lease(&self, _: SessionId, _: LeaseId) -> MetadataFuture<'_, ()> {
-        self.session(())
+        self.uncounted(())
     }
 
     fn issue_blobs(
@@ -168,11 +173,15 @@ impl metadata_calls::Fake for Service {
             wrap: Bytes::from_static(b"wrap"),
             expires_ms: u64::MAX,
         };
-        self.session((first..first + u64::from(count)).map(issue).collect())
+        self.uncounted((first..first + u64::from(count)).map(issue).collect())
     }
 
-    fn group_table(&self, _: u64) -> MetadataFuture<'_, Option<GroupTable>> {
-        self.session(Some(GroupTable::default()))
+    fn table_update(&self, _: u64) -> MetadataFuture<'_, Option<TableUpdate>> {
+        self.uncounted(Some(TableUpdate::Whole(GroupTable::default())))
+    }
+
+    fn feature_level(&self) -> MetadataFuture<'_, u32> {
+        self.uncounted(CLUSTER_LEVEL)
     }
 
     fn create_bucket(&self, _: CreateBucket) -> MetadataFuture<'_, Bucket> {
@@ -181,12 +190,6 @@ impl metadata_calls::Fake for Service {
 
     fn delete_bucket(&self, _: DeleteBucket) -> MetadataFuture<'_, ()> {
         self.of_objects(Err(MetadataError::BucketNotEmpty))
-    }
-
-    fn bucket(&self, name: BucketName) -> MetadataFuture<'_, Bucket> {
-        let known = name.as_str() == BUCKET;
-        let found = known.then(bucket);
-        self.of_objects(found.ok_or(MetadataError::NoSuchBucket))
     }
 
     fn buckets_named(&self, name: BucketName) -> MetadataFuture<'_, Vec<Bucket>> {
@@ -235,6 +238,19 @@ impl metadata_calls::Fake for Service {
 
     fn tags(&self, _: BucketId, _: ObjectKey) -> MetadataFuture<'_, Tags> {
         self.of_objects(no())
+    }
+
+    fn object_guards(
+        &self,
+        _: BucketId,
+        _: ObjectKey,
+        _: Option<ObjectVersion>,
+    ) -> MetadataFuture<'_, Option<ObjectGuards>> {
+        self.of_objects(Ok(self.located().ok().map(|_| ObjectGuards::default())))
+    }
+
+    fn named_key(&self, _: BucketId, _: String) -> MetadataFuture<'_, NamedKey> {
+        self.of_objects(Ok(NamedKey::Missing))
     }
 
     fn set_bucket_tags(&self, _: SetBucketTags) -> MetadataFuture<'_, ()> {
@@ -316,6 +332,15 @@ impl metadata_calls::Fake for Service {
         self.of_objects(Err(MetadataError::NoSuchVersion))
     }
 
+    fn lookup_versions(
+        &self,
+        requests: Vec<Lookup>,
+        _: Vec<Option<ObjectVersion>>,
+    ) -> MetadataFuture<'_, Vec<Result<LocatedVersion, MetadataError>>> {
+        let answers = requests.iter().map(|_| Err(MetadataError::NoSuchVersion));
+        self.of_objects(Ok(answers.collect()))
+    }
+
     fn delete_version(
         &self,
         _: DeleteObject,
@@ -361,7 +386,7 @@ impl account_calls::Fake for Service {
     }
 
     fn users(&self, _: Option<Selection>) -> MetadataFuture<'_, Vec<User>> {
-        self.session(Vec::new())
+        self.uncounted(Vec::new())
     }
 
     fn remove_user(&self, _: String) -> MetadataFuture<'_, ()> {
@@ -377,7 +402,7 @@ impl account_calls::Fake for Service {
         _: Option<String>,
         _: Option<Selection>,
     ) -> MetadataFuture<'_, Vec<AccessKeyInfo>> {
-        self.session(Vec::new())
+        self.uncounted(Vec::new())
     }
 
     fn set_key_state(&self, _: String, _: AccessKeyState) -> MetadataFuture<'_, ()> {
@@ -388,9 +413,25 @@ impl account_calls::Fake for Service {
         async { Err(MetadataError::NoSuchKey) }.boxed()
     }
 
+    fn roles(&self, _: Option<String>, _: Option<Selection>) -> MetadataFuture<'_, Vec<Role>> {
+        self.uncounted(Vec::new())
+    }
+
+    fn session(&self, _: String, _: AccessKeySecret) -> MetadataFuture<'_, FoundSession> {
+        self.uncounted(FoundSession::Invalid)
+    }
+
+    fn label_names(&self) -> MetadataFuture<'_, Vec<LabelEntry>> {
+        self.uncounted(Vec::new())
+    }
+
+    fn note_refused(&self, _: Vec<RefusedRequest>, _: u64) -> MetadataFuture<'_, ()> {
+        self.uncounted(())
+    }
+
     fn credential(&self, id: String) -> MetadataFuture<'_, Option<Credential>> {
         let known = id == KEY;
-        self.session(known.then(|| Credential {
+        self.uncounted(known.then(|| Credential {
             key: AccessKeyInfo {
                 id,
                 user: USER.into(),

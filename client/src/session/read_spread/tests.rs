@@ -44,7 +44,7 @@ fn keys_are_spread_evenly_and_stay() {
     }
 }
 
-/// No read goes to a server of an earlier build, to one that would not record it, or to one that promises data for
+/// No read goes to a server without an offer, to one that would not record it, or to one that promises data for
 /// longer than the leader keeps it.
 #[test]
 fn only_servers_that_keep_the_leaders_promises_get_reads() {

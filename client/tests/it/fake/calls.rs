@@ -15,7 +15,7 @@ use messages::usage::QuotaCheck;
 use std::sync::atomic::Ordering;
 use types::ObjectKey;
 use types::id::{BlobId, BucketId, ChunkId, LeaseId, NodeId, SessionId, VersionId};
-use types::placement::GroupTable;
+use types::placement::TableUpdate;
 use types::secret::DataKey;
 
 /// The number of chunk ids in a lease. It is small, so that tests use them up.
@@ -106,9 +106,9 @@ impl metadata_calls::Fake for Service {
         })
     }
 
-    fn group_table(&self, known: u64) -> MetadataFuture<'_, Option<GroupTable>> {
-        self.answer("group_table", move |state| {
-            Ok((known != state.table.version).then(|| state.table.clone()))
+    fn table_update(&self, known: u64) -> MetadataFuture<'_, Option<TableUpdate>> {
+        self.answer("table_update", move |state| {
+            Ok((known != state.table.version).then(|| TableUpdate::Whole(state.table.clone())))
         })
     }
 
@@ -126,17 +126,8 @@ impl metadata_calls::Fake for Service {
         })
     }
 
-    fn bucket(&self, name: types::BucketName) -> MetadataFuture<'_, Bucket> {
-        let bucket = bucket("4+2".parse().unwrap());
-        let found = Some(bucket).filter(|bucket| bucket.name == name);
-        self.answer("bucket", |_| found.ok_or(MetadataError::NoSuchBucket))
-    }
-
     fn buckets_named(&self, _: types::BucketName) -> MetadataFuture<'_, Vec<Bucket>> {
-        self.answer("buckets_named", |state| match state.older {
-            true => Err(MetadataError::NoSuchCall),
-            false => Ok(Vec::new()),
-        })
+        self.answer("buckets_named", |_| Ok(Vec::new()))
     }
 
     fn buckets(&self) -> MetadataFuture<'_, Vec<Bucket>> {
@@ -172,9 +163,6 @@ impl metadata_calls::Fake for Service {
         requests: Vec<Lookup>,
     ) -> MetadataFuture<'_, Vec<Result<LocatedObject, MetadataError>>> {
         self.answer("lookups", move |state| {
-            if state.older {
-                return Err(MetadataError::NoSuchCall);
-            }
             Ok(requests.into_iter().map(|one| state.lookup(one)).collect())
         })
     }
@@ -278,9 +266,6 @@ impl metadata_calls::Fake for Service {
         names: Vec<Option<ObjectVersion>>,
     ) -> MetadataFuture<'_, Vec<Result<LocatedVersion, MetadataError>>> {
         self.answer("lookup_versions", move |state| {
-            if state.older {
-                return Err(MetadataError::NoSuchCall);
-            }
             let all = requests.into_iter().zip(names);
             Ok(all
                 .map(|(one, name)| state.lookup_version(one, name))

@@ -119,11 +119,6 @@ impl Service {
         self.state.lock().unwrap().lie = Some(lie);
     }
 
-    /// From now on, the service does not know calls for several lookups, like an older build.
-    pub(crate) fn forget_lookups(&self) {
-        self.state.lock().unwrap().older = true;
-    }
-
     /// Delays the answers to single lookups until this is called with `false`.
     pub(crate) fn hold_lookups(&self, hold: bool) {
         self.hold.send_replace(hold);

@@ -63,8 +63,6 @@ pub(super) struct State {
     pub(super) refuse_leases: bool,
     pub(super) keep_leases: bool,
     pub(super) lie: Option<Lie>,
-    /// Whether calls for several lookups are unknown, as in an older build.
-    pub(super) older: bool,
     /// Longer objects exceed a quota.
     pub(super) room: Option<u64>,
 }

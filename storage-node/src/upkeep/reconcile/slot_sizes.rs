@@ -3,7 +3,6 @@
 use super::progress::DiskProgress;
 use crate::upkeep::UpkeepWorker;
 use jobs::{Failure, Job, Outcome, Turn};
-use messages::metadata::MetadataError;
 use messages::upkeep_news::{MAX_SLOT_SIZES, SlotSizes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,11 +37,7 @@ impl Job<UpkeepWorker> for SlotSizeReports {
             disk: *disk,
             slots: progress.slot_sizes().take(MAX_SLOT_SIZES).collect(),
         });
-        let memory = match worker.upkeep.note_slot_sizes(sizes.collect()).await {
-            // The metadata server runs an older build, which counts all slots alike.
-            Err(MetadataError::NoSuchCall) => return Ok(Outcome::Idle),
-            answer => answer?,
-        };
+        let memory = worker.upkeep.note_slot_sizes(sizes.collect()).await?;
         let is_new = self.leader.replace(memory) != Some(memory);
         if is_new {
             self.reported.clear();

@@ -100,12 +100,11 @@ impl ScrubMeters {
     }
 }
 
-/// Sets the time of a disk's last whole round, also under the metric's old name.
+/// Sets the time of a disk's last whole round.
 fn record_round_end(disk: DiskId, ended: WallTime) {
     let seconds = ended.0 as f64 / 1000.0;
     gauge!("strongroom_scrub_last_round_end_timestamp_seconds", "disk" => disk_label(disk))
         .set(seconds);
-    gauge!("strongroom_scrub_last_round_end_seconds", "disk" => disk_label(disk)).set(seconds);
 }
 
 /// Why the reading of a round ended.
