@@ -43,9 +43,7 @@ mod server;
 mod xml;
 
 pub use admin::health::{DrainSignal, HealthServer};
-pub use admin::policy_check::{
-    CHANGED_AT_LEVEL, CLAIMS_AT_LEVEL, PolicyCheck, PolicyFinding, has_own_policy,
-};
+pub use admin::policy_check::{PolicyCheck, PolicyFinding, has_own_policy};
 pub use admin::{
     AddedNode, AdminApi, AdminError, AdminOperations, CheckRequest, ClusterSetup, DiskBench,
     GroupCount, IssuedKey, LinkBench, MAX_BENCH_SECONDS, MeasuredDisk, MeasuredLink,

@@ -137,12 +137,6 @@ impl Policy {
         statements.any(|statement| public::is_public(statement, &self.shared.keys))
     }
 
-    /// Whether it is a bucket's policy with a resource such as `corpus--v1/*`. Builds that do not know feature level 8
-    /// cannot read it.
-    pub fn names_version_alone(&self) -> bool {
-        self.shared.names_version_alone
-    }
-
     /// Whether it names an action such as `s3:GetObjectAnnotation`. Builds that do not know feature level 11 cannot
     /// read it.
     pub fn names_level_11_action(&self) -> bool {

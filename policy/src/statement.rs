@@ -31,8 +31,6 @@ pub(crate) struct Shared {
     pub(crate) keys: Keys,
     pub(crate) actions: PatternLists,
     pub(crate) resources: PatternLists,
-    /// Whether a bucket's policy has a resource that is in a data set version, and not in the bucket.
-    pub(crate) names_version_alone: bool,
     /// Whether a value of `Action` or `NotAction` matches only actions that were added at feature level 11.
     pub(crate) names_level_11_action: bool,
 }
@@ -142,10 +140,6 @@ fn parse(
             "Resource" | "NotResource" => {
                 let negated = element == "NotResource";
                 let any_of = parse_resources(node, kind, variables, keys).within(element)?;
-                if let PolicyKind::Bucket { name } = kind {
-                    let is_outside = |one| !resource::may_match_bucket(one, name);
-                    shared.names_version_alone |= any_of.iter().any(is_outside);
-                }
                 let list = PatternList { negated, any_of };
                 set(&mut resources, list, "Resource and NotResource")?;
             }

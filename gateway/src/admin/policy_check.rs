@@ -12,11 +12,6 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use types::TenantId;
 
-/// The feature level of the release whose changes [`FindingKind::Changes`] describes.
-pub const CHANGED_AT_LEVEL: u32 = 8;
-/// The same for [`FindingKind::GetsClaims`].
-pub const CLAIMS_AT_LEVEL: u32 = 9;
-
 /// What a review of stored policies has found.
 #[derive(Debug, Default, Serialize)]
 pub struct PolicyCheck {
@@ -26,10 +21,6 @@ pub struct PolicyCheck {
     pub findings: Vec<PolicyFinding>,
     /// What could not be reviewed, and why.
     pub unchecked: Vec<String>,
-    /// Whether the upgrade that changes the effect of statements is finished.
-    pub upgraded: bool,
-    /// Whether the upgrade that gives sessions their claims is finished.
-    pub has_claims: bool,
     /// The directories and providers, each with whether it gives more than `sub`. Empty without a directory.
     #[serde(skip)]
     pub claim_sources: Vec<(String, bool)>,
@@ -143,11 +134,10 @@ impl PolicyCheck {
         Ok(())
     }
 
-    /// Forgets the statements that are reported only because their effect has changed with a finished upgrade.
+    /// Forgets the statements that are reported only because an upgrade has changed their effect.
     pub fn omit_changes(&mut self) {
         self.findings.retain(|found| match found.finding.kind {
-            FindingKind::Changes => !self.upgraded,
-            FindingKind::GetsClaims => !self.has_claims,
+            FindingKind::Changes | FindingKind::GetsClaims => false,
             FindingKind::NeverApplies | FindingKind::UnknownKey => true,
         });
     }

@@ -315,7 +315,6 @@ fn shard(members: &[(&str, &[u8])]) -> Vec<u8> {
 async fn members_are_found_in_each_version() {
     let world = world().await;
     let at = world.address;
-    world.service.core.raise_level().await.expect("raised");
     let document = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
     let versioning = ask("PUT", "/bucket").query("versioning", "").body(document);
     assert_eq!(versioning.send(at).await.status, 200);

@@ -97,7 +97,6 @@ async fn pages_have_each_own_bucket_once() {
 #[tokio::test]
 async fn a_comparison_asks_only_for_its_versions() {
     let world = World::new().await;
-    world.service.core.raise_level().await.expect("raised");
     assert_eq!(ask("PUT", "/bucket").send(world.address).await.status, 200);
     for (version, keys) in [("v1", &[][..]), ("v2", &["b", "a"])] {
         for key in keys {

@@ -11,7 +11,6 @@ use base64::engine::general_purpose::STANDARD;
 async fn each_algorithm_is_kept() {
     let world = World::new().await;
     let at = world.address;
-    world.service.core.raise_level().await.expect("raised");
     ask("PUT", "/bucket").send(at).await;
     for (name, value) in [
         ("crc32", "cbf43926"),

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use messages::ShardStore;
 use messages::accounts::{AccessKeySecret, AccountService, NewAccessKey};
 use messages::shard_store::{DiskReport, PutError, PutShard, ReadError, ReadShard};
-use metadata::{Keyring, MetadataServer, ServerConfig};
+use metadata::{Keyring, MetadataServer, ServerConfig, feature_level};
 use seal::RingKey;
 use std::collections::HashMap;
 use std::future::ready;
@@ -51,16 +51,16 @@ impl World {
     }
 
     pub(crate) async fn with(change: impl FnOnce(&mut GatewayConfig)) -> Self {
-        Self::over(MemoryLog::new(), change).await
+        Self::at_level(feature_level::KNOWN, change).await
     }
 
-    /// A cluster that keeps the last feature level before this build's until somebody raises it.
+    /// A cluster that keeps the feature level of 0.5.0 until somebody raises it.
     pub(crate) async fn older() -> Self {
-        Self::over(MemoryLog::older().await, |_| {}).await
+        Self::at_level(feature_level::SERVED, |_| {}).await
     }
 
-    async fn over(log: MemoryLog, change: impl FnOnce(&mut GatewayConfig)) -> Self {
-        let (service, node) = service_over(log).await;
+    async fn at_level(level: u32, change: impl FnOnce(&mut GatewayConfig)) -> Self {
+        let (service, node) = service_at(level).await;
         let disks = Arc::new(Disks::default());
         let client = Client::start(
             ClientConfig {
@@ -154,8 +154,10 @@ pub(crate) fn keyring() -> Keyring {
 }
 
 /// A metadata service with groups on its disks, and the id of the gateway's process.
-async fn service_over(log: MemoryLog) -> (Arc<MetadataServer>, NodeId) {
-    let server = MetadataServer::start(log, keyring(), ServerConfig::new(profile()));
+async fn service_at(level: u32) -> (Arc<MetadataServer>, NodeId) {
+    let mut config = ServerConfig::new(profile());
+    config.first_level = level;
+    let server = MetadataServer::start(MemoryLog::new(), keyring(), config);
     let node = server.fleet.admit_node().await.expect("admitted");
     for _ in 0..profile().total_shards() {
         let id = server.fleet.reserve_disk_id().await.expect("an id");

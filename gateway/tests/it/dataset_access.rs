@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 /// the neighbour read if `granted`.
 async fn world(versioned: bool, granted: bool) -> World {
     let world = World::new().await;
-    world.service.core.raise_level().await.expect("raised");
     let create = ask("PUT", "/bucket").header("x-amz-object-ownership", "ObjectWriter");
     done(&world, create).await;
     if versioned {

@@ -33,7 +33,6 @@ async fn put(at: SocketAddr, path: &str, body: &str) {
 /// A bucket with three objects and a version of it. Two objects have changed since.
 async fn world() -> World {
     let world = World::new().await;
-    world.service.core.raise_level().await.expect("raised");
     let at = world.address;
     assert_eq!(ask("PUT", "/bucket").send(at).await.status, 200);
     for path in ["/bucket/open/a", "/bucket/open/b", "/bucket/shut/a"] {

@@ -40,7 +40,6 @@ const KINDS: [Kind; 5] = [
 /// A gateway behind a proxy that ends TLS, with a bucket and the named key `k`.
 async fn world() -> World {
     let world = World::with(|config| config.behind_tls_proxy = true).await;
-    world.service.core.raise_level().await.expect("raised");
     assert_eq!(ask("PUT", "/bucket").send(world.address).await.status, 200);
     let key = NewNamedKey {
         name: "k".to_owned(),
@@ -457,21 +456,6 @@ async fn buckets_have_a_default() {
     let shown = setting("GET").send(at).await;
     assert_eq!(shown.all("SSEAlgorithm"), ["AES256"]);
     Kind::Plain.is_named_by(&put(Kind::Plain).await);
-}
-
-/// While the cluster allows earlier builds, which could not read them, no such object is created.
-#[tokio::test]
-async fn an_older_cluster_refuses_other_keys() {
-    let world = World::older().await;
-    let at = world.address;
-    assert_eq!(ask("PUT", "/bucket").send(at).await.status, 200);
-    for (kind, expected) in [
-        (Kind::Cluster, is(501, "NotImplemented")),
-        (Kind::Plain, is(200, "")),
-    ] {
-        let put = kind.creates(ask("PUT", "/bucket/key")).body("hello");
-        assert_eq!(outcome(&put.send(at).await), expected);
-    }
 }
 
 /// The search for the objects under a named key lists each of them once, although it answers in parts and two buckets

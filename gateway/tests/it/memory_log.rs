@@ -4,11 +4,8 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use messages::metadata::WallTime;
-use metadata::command::{RaiseLevel, Tick};
 use metadata::store::InMemory;
-use metadata::{
-    Command, LogError, Proposal, ReplicatedLog, Reply, RowRead, Store, apply, feature_level,
-};
+use metadata::{LogError, Proposal, ReplicatedLog, Reply, RowRead, Store, apply};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use tempfile::TempDir;
@@ -35,25 +32,6 @@ impl MemoryLog {
             ahead_ms: AtomicU64::new(0),
             _folder: folder,
         }
-    }
-
-    /// The log of a cluster whose time has moved before. So it keeps its feature level, the last one without
-    /// versions of objects.
-    pub(crate) async fn older() -> Self {
-        let log = Self::new();
-        let level = feature_level::VERSIONS - 1;
-        let (from_ms, elapsed_ms) = (0, 1);
-        for command in [
-            Command::Raise(RaiseLevel { level }),
-            Command::Tick(Tick {
-                from_ms,
-                elapsed_ms,
-            }),
-        ] {
-            let proposed = log.propose(Proposal { wall: NOW, command }).await;
-            assert!(!matches!(proposed, Err(_) | Ok(Reply::Refused(_))));
-        }
-        log
     }
 
     /// Sets the wall clock of the metadata service ahead of the gateway's.

@@ -438,7 +438,6 @@ async fn uploads_are_listed() {
 #[tokio::test]
 async fn checksums_are_kept() {
     let lab = Lab::new().await;
-    lab.world.service.core.raise_level().await.expect("raised");
     let parts = [noise(1, PART), noise(2, 1000)];
     // Computed by Python's zlib, hashlib and awscrt for the same bytes.
     for (name, kind) in [

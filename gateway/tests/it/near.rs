@@ -144,7 +144,7 @@ async fn a_crowd_reads_from_any_gateway() {
     assert!(has_spans(HIGH_KEY, 5_000_000).await && has_spans(ACCESS_KEY, 0).await);
 }
 
-/// Below its level, an earlier metadata server might answer with keys, so none is asked for places.
+/// At level 10, a metadata server of 0.5.0 might answer with keys, so none is asked for places.
 #[tokio::test]
 async fn places_come_without_keys() {
     let older = filled(World::older().await).await;

@@ -253,26 +253,21 @@ fn nothing_above_a_label_shows_below_it() {
     assert_eq!(succeeded.into_inner(), (0..OPERATIONS - 1).collect());
 }
 
-/// The comparison finds a leak: below feature level 7, a continuation token depends on the buckets made before.
+/// The comparison finds a difference: the answers keep what a listing shows.
+/// Method: two runs that store other keys, and get the same answers until they list them.
 #[tokio::test]
-async fn a_known_leak_is_found() {
-    let low = Some(ACCESS_KEY);
-    let trace = [
-        (None, 0, "a"),
-        (low, 0, "a"),
-        (low, 6, "a"),
-        (low, 6, "b"),
-        (low, 14, "a"),
-    ];
-    let trace = trace.map(|(key, operation, object)| Step {
-        key,
-        operation,
-        bucket: BUCKETS[0],
-        object,
-        pick: 0,
-    });
-    let with = answers(World::older().await, &trace).await;
-    let without = answers(World::older().await, &trace[1..]).await;
-    assert_eq!(with[..3], without[..3]);
-    assert_ne!(with[3], without[3]);
+async fn a_difference_is_found() {
+    let trace = |first, second| {
+        [(0, "a"), (6, first), (6, second), (14, "a")].map(|(operation, object)| Step {
+            key: Some(ACCESS_KEY),
+            operation,
+            bucket: BUCKETS[0],
+            object,
+            pick: 0,
+        })
+    };
+    let one = answers(World::new().await, &trace("a", "b")).await;
+    let other = answers(World::new().await, &trace("b", "c/d")).await;
+    assert_eq!(one[..3], other[..3]);
+    assert_ne!(one[3], other[3]);
 }

@@ -14,7 +14,6 @@ const MD5: &str = "ndTkYSaMgDT1yFZOFVxnpg==";
 /// A gateway with a bucket that has an object lock.
 async fn locked_world() -> World {
     let world = World::new().await;
-    world.service.core.raise_level().await.expect("raised");
     let create = ask("PUT", "/bucket").header("x-amz-bucket-object-lock-enabled", "true");
     let made = create.send(world.address).await;
     assert_eq!(made.status, 200, "{}", made.text());
@@ -241,7 +240,6 @@ async fn held_versions_stay() {
 async fn every_new_version_gets_its_lock() {
     let lab = Lab::new().await;
     let at = lab.at;
-    lab.world.service.core.raise_level().await.expect("raised");
     set_versioning(at, "Enabled").await;
     let rule =
         "<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Years>1</Years></DefaultRetention></Rule>";

@@ -26,7 +26,6 @@ fn deny_with(elements: &str, key: &str) -> String {
 #[tokio::test]
 async fn a_condition_protects_the_change_of_a_colleague() {
     let world = World::new().await;
-    world.service.core.raise_level().await.unwrap();
     let at = world.address;
     ask("PUT", "/bucket").send(at).await;
     let policy = |method| ask(method, "/bucket").query("policy", "");

@@ -174,7 +174,6 @@ async fn iam_and_customer_keys_see_the_client() {
         let reply = forwarded(request, client, scheme).send(at).await;
         assert_eq!(reply.status, expected, "{client} {scheme}");
     }
-    world.service.core.raise_level().await.expect("raised");
     forwarded(ask("PUT", "/bucket"), CLIENT, "https")
         .send(at)
         .await;

@@ -7,13 +7,12 @@ use crate::wire::{Ask, Reply, ask};
 use client::{Client, ClientConfig};
 use futures::future::BoxFuture;
 use messages::calls::{Call, RemoteServices, Transport};
-use messages::metadata::{BucketFence, MetadataError};
+use messages::metadata::MetadataError;
 use messages::metadata_calls::{self, PREFIX};
 use metadata::MetadataServer;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use strongroom_gateway::{Authenticator, Gateway};
-use types::codec;
 
 /// Calls that a gateway makes now and then, whatever its requests are.
 const UPKEEP: [&str; 6] = [
@@ -39,17 +38,12 @@ struct Pair {
 struct WatchedCalls {
     service: Arc<MetadataServer>,
     calls: Arc<Mutex<Vec<&'static str>>>,
-    /// The feature level that the gateway is told.
-    level: u32,
 }
 
 impl Transport for WatchedCalls {
     fn send(&self, call: Call) -> BoxFuture<'_, Result<Vec<u8>, MetadataError>> {
         Box::pin(async move {
             let name = call.path.strip_prefix(PREFIX).expect("about objects");
-            if name == "feature_level" {
-                return Ok(codec::encode(&Ok::<_, MetadataError>(self.level)));
-            }
             if !UPKEEP.contains(&name) {
                 self.calls.lock().expect("whole").push(name);
             }
@@ -61,14 +55,12 @@ impl Transport for WatchedCalls {
 
 impl Pair {
     /// `bucket/key` exists, and everybody in its tenant may do everything. The watched gateway has seen that.
-    async fn at_level(level: u32) -> Self {
+    async fn new() -> Self {
         let world = World::new().await;
-        world.service.core.raise_level().await.expect("raised");
         let calls = Arc::<Mutex<_>>::default();
         let metadata = RemoteServices(WatchedCalls {
             service: world.service.clone(),
             calls: Arc::clone(&calls),
-            level,
         });
         let node = world.service.fleet.admit_node().await.expect("admitted");
         let client = Client::start(
@@ -90,10 +82,6 @@ impl Pair {
         pair.share().await;
         assert_eq!(pair.send(by(OTHER_KEY, put())).await.status, 200);
         pair
-    }
-
-    async fn new() -> Self {
-        Self::at_level(BucketFence::FEATURE_LEVEL).await
     }
 
     async fn change(&self, change: Ask) {
@@ -192,19 +180,6 @@ async fn a_request_makes_one_call() {
     assert_eq!(pair.calls_of(of_version()).await.len(), 1);
     pair.unshare().await;
     assert_eq!(pair.send(by(OTHER_KEY, of_version())).await.status, 403);
-}
-
-/// Servers of an earlier build would ignore a fence, so every request looks its bucket up.
-#[tokio::test]
-async fn below_the_feature_level_a_request_makes_two_calls() {
-    let pair = Pair::at_level(BucketFence::FEATURE_LEVEL - 1).await;
-    for (request, call) in [
-        (get(), "lookup"),
-        (batch(), "lookups"),
-        (put(), "commit_object"),
-    ] {
-        assert_eq!(pair.calls_of(request).await, ["buckets_named", call]);
-    }
 }
 
 /// A policy holds for the very next request at another gateway, whether it closes or opens the bucket.

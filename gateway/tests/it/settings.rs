@@ -94,16 +94,12 @@ async fn unset_settings_are_answered_as_on_s3() {
 }
 
 /// A new bucket has some settings. After a client has deleted one, it is gone, as on S3, and nothing is open by that.
-/// Method: delete each, read it, and try to share the bucket with everybody; then set it again. Below the feature level
-/// of settings, deleting changes nothing.
+/// Method: delete each, read it, and try to share the bucket with everybody; then set it again.
 #[tokio::test]
 async fn deleted_settings_are_gone() {
-    let older = World::older().await;
     let world = World::new().await;
-    for world in [&older, &world] {
-        let created = ask("PUT", "/bucket").send(world.address).await;
-        assert_eq!(created.status, 200);
-    }
+    let at = world.address;
+    assert_eq!(ask("PUT", "/bucket").send(at).await.status, 200);
     for (setting, code, document) in [
         (
             "ownershipControls",
@@ -117,14 +113,11 @@ async fn deleted_settings_are_gone() {
         ),
     ] {
         let asked = |method| ask(method, "/bucket").query(setting, "");
-        for (at, status, outcome) in [(older.address, 200, ""), (world.address, 404, code)] {
-            for _ in 0..2 {
-                assert_eq!(asked("DELETE").send(at).await.status, 204);
-                let read = asked("GET").send(at).await;
-                assert_eq!((read.status, read.code().as_str()), (status, outcome));
-            }
+        for _ in 0..2 {
+            assert_eq!(asked("DELETE").send(at).await.status, 204);
+            let read = asked("GET").send(at).await;
+            assert_eq!((read.status, read.code().as_str()), (404, code));
         }
-        let at = world.address;
         let policy = r#"{"Statement": {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject",
             "Resource": "arn:aws:s3:::bucket/*"}}"#;
         let share = ask("PUT", "/bucket").query("policy", "").body(policy);

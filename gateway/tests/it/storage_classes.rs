@@ -36,7 +36,6 @@ impl Lab {
     async fn with_spinning_disks() -> Self {
         let lab = Self::new().await;
         let service = &lab.world.service;
-        service.core.raise_level().await.expect("raised");
         let (node, class) = (
             service.fleet.admit_node().await.expect("admitted"),
             Spinning,
@@ -236,32 +235,22 @@ async fn a_transition_shows_in_every_answer() {
     assert_eq!(head().await, before);
 }
 
-/// A class without disks is refused by name wherever it can be asked for, and every class below its feature level.
+/// A class without disks is refused by name wherever it can be asked for.
 #[tokio::test]
 async fn a_class_without_disks_is_refused() {
-    for (world, code, text) in [
-        (
-            World::new().await,
-            "InvalidStorageClass",
-            "needs spinning disks",
-        ),
-        (World::older().await, "NotImplemented", "feature level 8"),
+    let world = World::new().await;
+    let at = world.address;
+    ask("PUT", "/bucket").send(at).await;
+    assert_eq!(put("bucket/a", "STANDARD").send(at).await.status, 200);
+    for ask in [
+        put("bucket/b", "STANDARD_IA").body("x"),
+        copy("bucket/a", "bucket/b", "STANDARD_IA"),
+        with_class(ask("POST", "/bucket/b").query("uploads", ""), "STANDARD_IA"),
+        ask("PUT", "/bucket").query("lifecycle", "").body(RULES),
     ] {
-        if code != "NotImplemented" {
-            world.service.core.raise_level().await.expect("raised");
-        }
-        let at = world.address;
-        ask("PUT", "/bucket").send(at).await;
-        assert_eq!(put("bucket/a", "STANDARD").send(at).await.status, 200);
-        for ask in [
-            put("bucket/b", "STANDARD_IA").body("x"),
-            copy("bucket/a", "bucket/b", "STANDARD_IA"),
-            with_class(ask("POST", "/bucket/b").query("uploads", ""), "STANDARD_IA"),
-            ask("PUT", "/bucket").query("lifecycle", "").body(RULES),
-        ] {
-            let reply = ask.send(at).await;
-            assert_eq!(reply.code(), code);
-            assert!(reply.text().contains(text), "{}", reply.text());
-        }
+        let reply = ask.send(at).await;
+        assert_eq!(reply.code(), "InvalidStorageClass");
+        let text = reply.text();
+        assert!(text.contains("needs spinning disks"), "{text}");
     }
 }

@@ -526,9 +526,7 @@ async fn two_hours_old(world: &World, session: &Keys) -> Keys {
         issued: WallTime(now_ms - 7_200_000),
         expires: WallTime(now_ms - 3_600_000),
     };
-    let keyring = keyring();
-    keyring.note_level(7);
-    let sealed = keyring.seal_session(&session.id, &codec::encode(&opened));
+    let sealed = keyring().seal_session(&session.id, &codec::encode(&opened));
     Keys {
         token: Some(URL_SAFE_NO_PAD.encode(sealed)),
         ..session.clone()

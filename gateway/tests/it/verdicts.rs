@@ -45,7 +45,6 @@ pub(crate) async fn world() -> World {
 }
 
 pub(crate) async fn furnished(world: World) -> World {
-    world.service.core.raise_level().await.expect("raised");
     let create = ask("PUT", "/bucket")
         .header("x-amz-bucket-object-lock-enabled", "true")
         .header("x-amz-object-ownership", "ObjectWriter");

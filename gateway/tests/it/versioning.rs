@@ -1,6 +1,5 @@
 //! Whether a bucket keeps versions: unversioned, enabled or suspended.
 
-use crate::cluster::World;
 use crate::versions::{KEY, is, listed, named, outcome, put, set_versioning, version, world};
 use crate::wire::ask;
 
@@ -92,24 +91,4 @@ async fn suspended_buckets_replace_the_null_version() {
     assert_eq!(named("GET", KEY, "null").send(at).await.status, 405);
     assert_eq!(named("GET", KEY, &kept).send(at).await.text(), "kept");
     assert_eq!(listed(at).await.len(), 2);
-}
-
-/// Versioning cannot be enabled before the cluster has the feature level for it. Everything else works as before.
-/// Method: a metadata service at an earlier level. Afterwards the level is raised.
-#[tokio::test]
-async fn versioning_needs_a_feature_level() {
-    let world = World::older().await;
-    let at = world.address;
-    ask("PUT", "/bucket").send(at).await;
-    let document = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
-    let set = ask("PUT", "/bucket").query("versioning", "").body(document);
-    assert_eq!(outcome(&set.send(at).await), is(501, "NotImplemented"));
-    assert_eq!(put(at, KEY, "x").await, "");
-    assert_eq!(listed(at).await, [("null".to_owned(), "true".to_owned())]);
-    let deleted = named("DELETE", KEY, "null").send(at).await;
-    assert_eq!((deleted.status, version(&deleted).as_str()), (204, ""));
-    assert_eq!(listed(at).await, []);
-    world.service.core.raise_level().await.expect("raised");
-    set_versioning(at, "Enabled").await;
-    assert_ne!(put(at, KEY, "x").await, "");
 }

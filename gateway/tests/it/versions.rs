@@ -11,7 +11,6 @@ const ABSENT: &str = "abababababababababababababababab";
 /// A gateway whose metadata service keeps versions, with an unversioned bucket.
 pub(crate) async fn world() -> World {
     let world = World::new().await;
-    world.service.core.raise_level().await.expect("raised");
     let made = ask("PUT", "/bucket").send(world.address).await;
     assert_eq!(made.status, 200);
     world

@@ -111,24 +111,23 @@ fn versions_have_two_names() {
 /// A bucket's policy may name the bucket's own versions, and no other bucket.
 #[test]
 fn bucket_policies_name_their_versions() {
-    for (listed, names_version_alone) in [
-        ("corpus/*", Some(false)),
-        ("corpus*", Some(false)),
-        ("corpus--v1", Some(true)),
-        ("corpus--v27/*", Some(true)),
-        ("corpus--v*/*", Some(true)),
-        ("corpus--v1?/a", Some(true)),
-        ("corpus--v", None),
-        ("corpus--v01", None),
-        ("corpus--video/*", None),
-        ("corpus-*", None),
-        ("other--v1/*", None),
+    for (listed, is_allowed) in [
+        ("corpus/*", true),
+        ("corpus*", true),
+        ("corpus--v1", true),
+        ("corpus--v27/*", true),
+        ("corpus--v*/*", true),
+        ("corpus--v1?/a", true),
+        ("corpus--v", false),
+        ("corpus--v01", false),
+        ("corpus--video/*", false),
+        ("corpus-*", false),
+        ("other--v1/*", false),
     ] {
         let text = format!(
             r#"{{"Statement":{{"Effect":"Deny","Principal":"*","Action":"*","Resource":"arn:aws:s3:::{listed}"}}}}"#
         );
         let policy = Policy::parse_new(&text, PolicyKind::Bucket { name: "corpus" });
-        let found = policy.ok().map(|policy| policy.names_version_alone());
-        assert_eq!(found, names_version_alone, "{listed}");
+        assert_eq!(policy.is_ok(), is_allowed, "{listed}");
     }
 }

@@ -19,7 +19,6 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
     };
     let limit = page_limit(listing.max_keys, "max-keys")?.max(1);
     let permit = call.permit(Access::new(LIST_BUCKET, listing)).await?;
-    permit.require_import_level().await?;
     let page = permit.digests(call.request.text("after")?, limit.unsigned_abs());
     let page = page.await.map_err(ToS3::to_s3)?;
     let last = page.objects.last().filter(|_| page.truncated);

@@ -3,7 +3,7 @@
 //! The metadata service finds the entries. This file turns a request into a call, and its page into a
 //! response. [`ContinuationTokens`] say where the next page begins.
 
-use super::continuation_token::{ContinuationTokens, TokenVersion};
+use super::continuation_token::ContinuationTokens;
 use super::entry::EntryFormat;
 use crate::auth::action::{Action, LIST_BUCKET};
 use crate::error_details::invalid_argument;
@@ -54,21 +54,14 @@ pub(crate) async fn list_v2(call: &Call) -> S3Result<Response> {
         },
     ) = (permit.bucket(), permit.target());
     let delimiter = delimiter.as_deref().filter(|text| !text.is_empty());
-    let tokens = ContinuationTokens::new(
-        (bucket.id, bucket.name.as_str()),
-        prefix.as_deref(),
-        delimiter,
-    );
+    let tokens = ContinuationTokens::new(bucket.name.as_str(), prefix.as_deref(), delimiter);
     let after = match token {
         None | Some("") => request.text("start-after")?,
-        Some(token) => Some(tokens.read(token, TokenVersion::in_use(permit).await?)?),
+        Some(token) => Some(tokens.read(token)?),
     };
     let page = list.page(after, shows_owners).await?;
     let count = page.objects.len() + page.prefixes.len();
-    let next_continuation_token = match &page.last {
-        Some(last) => Some(tokens.write(last, TokenVersion::in_use(permit).await?)),
-        None => None,
-    };
+    let next_continuation_token = page.last.as_deref().map(|last| tokens.write(last));
     response::xml(&ListObjectsV2Output {
         name: Some(bucket.name.to_string()),
         prefix: Some(encoding.write(list.prefix())),

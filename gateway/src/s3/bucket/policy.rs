@@ -16,7 +16,7 @@ use crate::s3::protocol::document::{Document, write_document};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{Response, XML, no_content, typed};
 use client::BucketError;
-use messages::metadata::{BucketSetting, MetadataError, SetBucketSetting};
+use messages::metadata::{BucketSetting, MetadataError};
 use policy::{Policy, PolicyKind, shared_versions, without_shares};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use serde_json::Value;
@@ -24,10 +24,8 @@ use std::collections::BTreeSet;
 use types::acl::Acl;
 use types::text::decode_text;
 
-/// The feature level from which every gateway reads a policy that names a data set version. An earlier one would fail
-/// every request to the bucket.
-const VERSION_NAMES_LEVEL: u32 = 8;
-/// The same for a policy that names an action such as `s3:GetObjectAnnotation`.
+/// The feature level from which every gateway reads a policy that names an action such as `s3:GetObjectAnnotation`. A
+/// gateway of 0.5.0 would fail every request to the bucket.
 const NEW_ACTIONS_LEVEL: u32 = 11;
 
 /// The text of a policy.
@@ -54,12 +52,6 @@ pub(super) async fn check(call: &Call, permit: &Permit<Whole>, text: &str) -> S3
     );
     let policy = policy
         .map_err(|error| S3Error::with_message(S3ErrorCode::MalformedPolicy, error.to_string()))?;
-    if policy.names_version_alone() && !permit.has_feature_level(VERSION_NAMES_LEVEL).await? {
-        return Err(s3_error!(
-            NotImplemented,
-            "A bucket's policy can name a data set version from feature level {VERSION_NAMES_LEVEL} on. Ask the operator to finish the upgrade."
-        ));
-    }
     if policy.names_level_11_action() && !permit.has_feature_level(NEW_ACTIONS_LEVEL).await? {
         return Err(s3_error!(
             NotImplemented,
@@ -127,10 +119,6 @@ pub(super) async fn replace(
     permit: &Permit<Whole>,
     new: Option<String>,
 ) -> S3Result<Response> {
-    let level = SetBucketSetting::CONDITION_LEVEL;
-    if !permit.has_feature_level(level).await? {
-        return Err(BucketError::Refused(MetadataError::LevelTooLow(level)).to_s3());
-    }
     let changed = || {
         s3_error!(
             PreconditionFailed,

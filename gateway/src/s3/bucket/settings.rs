@@ -19,9 +19,8 @@ use crate::s3::protocol::document::{DELETED_SETTING, Document, write_document};
 use crate::s3::protocol::error::{ToS3, custom_error};
 use crate::s3::protocol::ownership::{ObjectOwnership, shares_without_lists};
 use crate::s3::protocol::response::{Response, WithHeaders, XML, no_content, ok, typed};
-use client::BucketError;
 use http::StatusCode;
-use messages::metadata::{BucketSetting, MetadataError};
+use messages::metadata::BucketSetting;
 use s3s::{S3ErrorCode, S3Result};
 
 /// A setting. [`known_settings`](super::known_settings) has all of them.
@@ -193,11 +192,7 @@ impl Setting {
         if left.is_none() && !is_set {
             return Ok(());
         }
-        match permit.set_setting(kind, left).await {
-            // Below the feature level of settings, there is none to delete.
-            Err(BucketError::Refused(MetadataError::LevelTooLow(_))) if !is_set => Ok(()),
-            set => set.map_err(ToS3::to_s3),
-        }
+        permit.set_setting(kind, left).await.map_err(ToS3::to_s3)
     }
 }
 

@@ -5,10 +5,7 @@ use crate::s3::call::Call;
 use crate::s3::gate::{Access, Listing, Permit, Whole};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::request::object_key;
-use messages::metadata::ObjectState;
-use messages::metadata::{
-    ChangePosition, ChangeScope, ChangedObject, DigestPage, ListEntry, ObjectDigests,
-};
+use messages::metadata::{ChangePosition, ChangeScope, ChangedObject, ObjectDigests, ObjectState};
 use s3s::S3Result;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
@@ -24,7 +21,7 @@ struct Object {
     key: String,
     length: u64,
     etag: String,
-    /// Digests. Below feature level 8 they are zeros.
+    /// Digests.
     metadata: [u8; 16],
     tags: [u8; 16],
 }
@@ -52,7 +49,6 @@ struct Objects<'a> {
     page: Vec<Object>,
     after: Option<String>,
     more: bool,
-    has_digests: bool,
     pages_left: usize,
 }
 
@@ -61,28 +57,10 @@ impl Objects<'_> {
     async fn fill(&mut self) -> S3Result<()> {
         while self.page.is_empty() && self.more && self.pages_left > 0 {
             self.pages_left -= 1;
-            let after = self.after.clone();
-            (self.page, self.more) = if self.has_digests {
-                let page = self
-                    .version
-                    .digests(after, PAGE)
-                    .await
-                    .map_err(ToS3::to_s3)?;
-                (
-                    page.objects.into_iter().rev().map(with_digests).collect(),
-                    page.truncated,
-                )
-            } else {
-                let page = self
-                    .version
-                    .objects(after, PAGE)
-                    .await
-                    .map_err(ToS3::to_s3)?;
-                (
-                    page.entries.into_iter().rev().filter_map(object).collect(),
-                    page.truncated,
-                )
-            };
+            let page = self.version.digests(self.after.clone(), PAGE).await;
+            let page = page.map_err(ToS3::to_s3)?;
+            self.more = page.truncated;
+            self.page = page.objects.into_iter().rev().map(with_digests).collect();
             if let Some(last) = self.page.first() {
                 self.after = Some(last.key.clone());
             }
@@ -106,21 +84,6 @@ fn with_digests(digests: ObjectDigests) -> Object {
     }
 }
 
-fn object(entry: ListEntry) -> Option<Object> {
-    match entry {
-        ListEntry::Object {
-            key, length, etag, ..
-        } => Some(Object {
-            key: key.into(),
-            length: length.get(),
-            etag,
-            metadata: [0; 16],
-            tags: [0; 16],
-        }),
-        ListEntry::CommonPrefix(_) => None,
-    }
-}
-
 /// What was added, changed and removed from `from` to `to`, after a key. `next` in the answer is the key after which the
 /// comparison goes on.
 ///
@@ -131,9 +94,7 @@ pub(super) async fn compare(
     to: &Permit<Listing>,
     after: Option<String>,
 ) -> S3Result<Value> {
-    let has_digests = to.has_feature_level(DigestPage::FEATURE_LEVEL).await?;
     let objects = |version| Objects {
-        has_digests,
         version,
         page: Vec::new(),
         after: after.clone(),

@@ -54,9 +54,6 @@ pub(crate) async fn name(call: &Call, payload: Payload) -> S3Result<Response> {
         .permit(Access::new(PUT_BUCKET_VERSIONING, Whole))
         .await?;
     let description = parse_description(&call.document(payload).await?.bytes)?;
-    if description.is_some() {
-        permit.require_import_level().await?;
-    }
     let made = permit
         .name_dataset(number, prefix.as_ref(), description.as_ref())
         .await

@@ -46,9 +46,7 @@ impl Permit<Whole> {
         kind: BucketSetting,
         document: Option<String>,
     ) -> Result<(), BucketError> {
-        let author = self
-            .new_author(kind == BucketSetting::Policy && document.is_some())
-            .await?;
+        let author = self.new_author(kind == BucketSetting::Policy && document.is_some());
         self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document, None, author))
             .await
     }
@@ -61,25 +59,16 @@ impl Permit<Whole> {
     ) -> Result<(), BucketError> {
         let kind = BucketSetting::Policy;
         let seen = Some(self.bucket().setting(kind).unwrap_or(0));
-        let author = self.new_author(document.is_some() && !keeps_author).await?;
+        let author = self.new_author(document.is_some() && !keeps_author);
         self.write(|client, bucket| client.set_bucket_setting(bucket, kind, document, seen, author))
             .await
     }
 
     /// The setting that names the caller as the policy's author, if one is needed.
-    async fn new_author(
-        &self,
-        is_author: bool,
-    ) -> Result<Option<(BucketSetting, Option<String>)>, BucketError> {
+    fn new_author(&self, is_author: bool) -> Option<(BucketSetting, Option<String>)> {
         let (kind, person) = (BucketSetting::PolicyAuthor, self.requester().person());
-        let is_needed = is_author
-            && (person.is_some() || self.bucket().setting(kind).is_some())
-            && self
-                .asker
-                .client()
-                .has_feature_level(kind.feature_level())
-                .await?;
-        Ok(is_needed.then_some((kind, person)))
+        let is_needed = is_author && (person.is_some() || self.bucket().setting(kind).is_some());
+        is_needed.then_some((kind, person))
     }
 
     pub(crate) async fn tags(&self) -> Result<Option<Tags>, BucketError> {

@@ -248,10 +248,6 @@ impl Asker {
     async fn may_lift_denial(&self, bucket: &Bucket) -> Result<bool, client::BucketError> {
         let (kind, person) = (BucketSetting::PolicyAuthor, self.requester().person());
         Ok(person.is_none()
-            || !self
-                .client()
-                .has_feature_level(kind.feature_level())
-                .await?
             || self
                 .scope(self.client().bucket_setting(bucket, kind))
                 .await?

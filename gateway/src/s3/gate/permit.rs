@@ -12,9 +12,9 @@ use crate::fair::Meter;
 use crate::s3::protocol::error::{ToS3, is_of_named_key, undoes_lookup};
 use crate::s3::protocol::ownership::ObjectOwnership;
 use client::{Client, GetError, KnownBucket, PutError};
-use messages::metadata::{Bucket, DatasetDescription, DigestPage};
+use messages::metadata::Bucket;
 use s3s::dto::Owner;
-use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Result};
 use seal::binding::BindingKey;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -136,18 +136,6 @@ impl<T: Target> Permit<T> {
             .has_feature_level(level)
             .await
             .map_err(ToS3::to_s3)
-    }
-
-    /// Refuses a request of an import while servers may run that would drop what it declares.
-    pub(crate) async fn require_import_level(&self) -> S3Result<()> {
-        let level = DigestPage::FEATURE_LEVEL.max(DatasetDescription::FEATURE_LEVEL);
-        match self.has_feature_level(level).await? {
-            true => Ok(()),
-            false => Err(s3_error!(
-                NotImplemented,
-                "Imports, digests and cards need feature level {level}. Ask an operator to finish the upgrade."
-            )),
-        }
     }
 
     /// Refuses a storage class for which the cluster has no disks.

@@ -14,7 +14,6 @@ use types::BucketId;
 
 impl Permit<Whole> {
     pub(crate) async fn transfers(&self) -> S3Result<BucketTransfers> {
-        self.require_import_level().await?;
         self.read(|client, bucket| client.bucket_transfers(bucket.id))
             .await
             .map_err(ToS3::to_s3)

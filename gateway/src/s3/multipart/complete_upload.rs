@@ -71,9 +71,6 @@ pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response
     let named = parse_parts(&document)?;
     let declared_sha256 = declared_sha256(request)?;
     let original = Original::of(request)?;
-    if declared_sha256.is_some() || original.is_some() {
-        permit.require_import_level().await?;
-    }
     let events = call.events(&permit, permit.key()).await?;
     let _turn = take_turn(&call.resources.completions).await?;
 

@@ -117,9 +117,6 @@ impl RequestedObject {
         (attributes.owner, attributes.acl) =
             sharing::of_new_object(&permit, self.acl, &change).await?;
         permit.require_disks(attributes.storage_class).await?;
-        if attributes.source_stamp.is_some() {
-            permit.require_import_level().await?;
-        }
         let (method, customer) = self.encryption?;
         let encryption = NewEncryption::of_object(call, &permit, method, customer).await?;
         attributes.encryption.clone_from(&encryption.stored);

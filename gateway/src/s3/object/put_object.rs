@@ -94,9 +94,6 @@ pub(crate) async fn store(
         change,
         encryption,
     } = object;
-    if original.is_some() {
-        permit.require_import_level().await?;
-    }
     precheck(&permit, &condition).await?;
     let events = call.events(&permit, permit.key()).await?;
     let event = payload.form_lengths().map_or("Put", |_| "Post");

@@ -36,7 +36,6 @@ pub(crate) async fn waiting(call: &Call) -> S3Result<Response> {
 pub(crate) async fn redact(call: &Call) -> S3Result<Response> {
     let access = Access::new(PUT_OBJECT, Object::current(call.request.key()?));
     let permit = call.permit(access).await?;
-    permit.require_import_level().await?;
     let Some(pending) = permit.next_rewrite(None).await? else {
         return Ok(response::json(&json!({ "done": true })));
     };

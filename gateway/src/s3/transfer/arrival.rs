@@ -14,8 +14,8 @@ use crate::s3::protocol::request::object_key;
 use crate::s3::protocol::response::{self, Response};
 use futures::stream;
 use messages::metadata::{
-    Arrival, ChangePosition, ChangedObject, ContentDigests, EXACT_ERASURE_LEVEL, Erasure,
-    KeyHistory, MarkMatch, ObjectState, RecordIdentity,
+    Arrival, ChangePosition, ChangedObject, ContentDigests, Erasure, KeyHistory, MarkMatch,
+    ObjectState, RecordIdentity,
 };
 use s3s::{S3Result, s3_error};
 use serde::Deserialize;
@@ -28,8 +28,7 @@ type Note = (ObjectState, Option<u32>);
 /// The entries of one pack.
 pub(super) struct Arrivals<'a> {
     mirror: Mirror<'a>,
-    /// `None`: the feature level is too low.
-    permit: Option<&'a Permit<Whole>>,
+    permit: &'a Permit<Whole>,
     brings_back: bool,
     warnings: Vec<Warning>,
 }
@@ -57,10 +56,7 @@ impl<'a> Arrivals<'a> {
     ) -> S3Result<Self> {
         Ok(Self {
             mirror: Mirror::in_turn(call, turn).await?,
-            permit: permit
-                .has_feature_level(EXACT_ERASURE_LEVEL)
-                .await?
-                .then_some(permit),
+            permit,
             brings_back: is_set(call, "bring-back")?,
             warnings: Vec::new(),
         })
@@ -69,9 +65,9 @@ impl<'a> Arrivals<'a> {
     /// One admission for each entry.
     pub(super) async fn admit(&mut self, entries: &[&Entry]) -> S3Result<Vec<Admission<'a>>> {
         let arrivals: Vec<_> = entries.iter().filter_map(|it| arrival_of(it)).collect();
-        let histories = match self.permit.filter(|_| !arrivals.is_empty()) {
-            Some(permit) => permit.key_histories(arrivals).await?,
-            None => Vec::new(),
+        let histories = match arrivals.is_empty() {
+            true => Vec::new(),
+            false => self.permit.key_histories(arrivals).await?,
         };
         let admit = |entry: &&Entry| match object_of(entry)
             .zip(histories.iter().find(|it| it.key == entry.key))
@@ -170,10 +166,7 @@ impl<'a> Arrivals<'a> {
 
     /// Only a carrier that may list the bucket learns the keys.
     pub(super) async fn report(self) -> S3Result<Vec<Value>> {
-        let shows_keys = match self.permit.filter(|_| !self.warnings.is_empty()) {
-            Some(permit) => permit.may(LIST_BUCKET).await?,
-            None => false,
-        };
+        let shows_keys = !self.warnings.is_empty() && self.permit.may(LIST_BUCKET).await?;
         let told = |it: &Warning| {
             json!({
                 "key": shows_keys.then(|| it.key.as_str()), "destruction": it.destruction,
@@ -283,8 +276,7 @@ enum Asked {
     },
 }
 
-/// For an import: which of these keys have had a record that was erased, and whether a file matches a mark. Below feature
-/// level 9, none is known.
+/// For an import: which of these keys have had a record that was erased, and whether a file matches a mark.
 pub(crate) async fn erased_keys(call: &Call, payload: Payload) -> S3Result<Response> {
     let listing = Listing {
         prefix: call.request.text("prefix")?,
@@ -310,10 +302,7 @@ pub(crate) async fn erased_keys(call: &Call, payload: Payload) -> S3Result<Respo
             digests,
         });
     }
-    let histories = match permit.has_feature_level(EXACT_ERASURE_LEVEL).await? {
-        true => permit.erased_keys(arrivals).await?,
-        false => Vec::new(),
-    };
+    let histories = permit.erased_keys(arrivals).await?;
     let note = |(state, _): &Note| {
         let attributes = &state.attributes;
         let erasure = attributes.erased.as_ref();

@@ -8,16 +8,14 @@ use crate::s3::call::Call;
 use crate::s3::gate::{Object, Permit, Whole};
 use crate::s3::protocol::error::ToS3;
 use client::GetError;
-use messages::metadata::{
-    EXACT_ERASURE_LEVEL, ExportSource, LeftOutObject, LeftOutReason, LookupRange, ObjectState,
-};
+use messages::metadata::{ExportSource, LeftOutObject, LeftOutReason, LookupRange, ObjectState};
 use parking_lot::Mutex;
 use s3s::{S3Error, S3Result};
 use std::sync::Arc;
 use types::ObjectKey;
 use types::encryption::{NamedKeyUse, ObjectEncryption};
 
-/// A transfer of replication at feature level 9 or above.
+/// A transfer of replication.
 pub(super) struct Omissions {
     permit: Permit<Whole>,
     pub(super) number: u64,
@@ -31,12 +29,12 @@ pub(super) struct Omissions {
 }
 
 impl Omissions {
-    pub(super) async fn of(
+    pub(super) fn of(
         call: &Call,
         permit: Permit<Whole>,
         export: &ExportSource,
     ) -> S3Result<Option<Arc<Self>>> {
-        if !export.record.is_continuous || !permit.has_feature_level(EXACT_ERASURE_LEVEL).await? {
+        if !export.record.is_continuous {
             return Ok(None);
         }
         Ok(Some(Arc::new(Self {

@@ -42,8 +42,8 @@ use crate::s3::protocol::error_message::message;
 use crate::s3::protocol::headers::{document_date, timestamp};
 use crate::s3::protocol::response::{self, Response};
 use messages::metadata::{
-    BucketTransfers, EXACT_ERASURE_LEVEL, ExportRecord, LeftOutObject, LeftOutSummary,
-    MAX_HEADER_BYTES, MirrorStatus, ReplicationLag, ReplicationRound, WallTime, WantedExport,
+    BucketTransfers, ExportRecord, LeftOutObject, LeftOutSummary, MAX_HEADER_BYTES, MirrorStatus,
+    ReplicationLag, ReplicationRound, WallTime, WantedExport,
 };
 use s3s::{S3Error, S3Result, s3_error};
 use serde::Deserialize;
@@ -149,9 +149,10 @@ pub(crate) async fn export(call: &Call, payload: Payload) -> S3Result<Response> 
         }
     };
     let export = permit.begin_export(site, wanted).await?;
+    // A carrier of 0.5.0 reads `leaves_out`.
     Ok(response::json(
         &json!({ "transfer": export.as_ref().map(|it| record_json(&it.record)), "header": export.map(|it| it.header),
-            "leaves_out": permit.has_feature_level(EXACT_ERASURE_LEVEL).await? }),
+            "leaves_out": true }),
     ))
 }
 
@@ -206,15 +207,11 @@ pub(crate) async fn recall(call: &Call) -> S3Result<Response> {
     )))
 }
 
-/// Below feature level 9, a cluster neither reads letters nor has any.
 pub(crate) async fn letters(call: &Call, payload: Payload) -> S3Result<Response> {
     let permit = permit_transfer(call).await?;
     let letters: Vec<String> = serde_json::from_str(&read_text(call, payload).await?)
         .map_err(|_| s3_error!(InvalidRequest, "Send a list of letters."))?;
-    let written = match permit.has_feature_level(EXACT_ERASURE_LEVEL).await? {
-        true => permit.exchange_letters(letters).await?,
-        false => Vec::new(),
-    };
+    let written = permit.exchange_letters(letters).await?;
     Ok(response::json(&json!(written)))
 }
 

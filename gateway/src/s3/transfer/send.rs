@@ -100,7 +100,7 @@ impl PreparedPack {
         if names.bucket().id != export.dataset {
             return Err(refused("the version of this transfer was removed"));
         }
-        let omissions = Omissions::of(call, permit, &export).await?;
+        let omissions = Omissions::of(call, permit, &export)?;
         let plan = Source {
             call,
             names,

@@ -1,4 +1,4 @@
-//! `strongroom policy check`: the stored statements that can never apply, or whose effect changes with the upgrade.
+//! `strongroom policy check`: the stored statements that can never apply, or whose effect an upgrade has changed.
 
 use anyhow::{Context, Result};
 use clap::Subcommand;
@@ -6,9 +6,7 @@ use cli::client::cluster::Cluster;
 use cli::output::display;
 use cli::output::json_text::write_json;
 use client::RemoteMetadata;
-use gateway::{
-    CHANGED_AT_LEVEL, CLAIMS_AT_LEVEL, FindingKind, PolicyCheck, PolicyFinding, has_own_policy,
-};
+use gateway::{FindingKind, PolicyCheck, PolicyFinding, has_own_policy};
 use host::process_end::Exit;
 use host::stdout::write_line;
 use messages::MetadataService;
@@ -24,13 +22,13 @@ pub struct Options {
 
 #[derive(Subcommand)]
 enum Action {
-    /// List the stored statements that can never apply, and before an upgrade those whose effect will change
+    /// List the stored statements that can never apply
     Check(CheckOptions),
 }
 
 #[derive(clap::Args)]
 struct CheckOptions {
-    /// List the statements whose effect changed with the upgrade, even if it is finished
+    /// Also list the statements whose effect changed with feature level 8 or 9
     #[arg(long)]
     changes: bool,
 }
@@ -54,12 +52,7 @@ pub fn run(options: Options) -> Result<Exit> {
 }
 
 async fn check_all(servers: &RemoteMetadata) -> Result<PolicyCheck> {
-    let level = servers.feature_level().await?;
-    let mut check = PolicyCheck {
-        upgraded: level >= CHANGED_AT_LEVEL,
-        has_claims: level >= CLAIMS_AT_LEVEL,
-        ..PolicyCheck::default()
-    };
+    let mut check = PolicyCheck::default();
     check.add_accounts(servers).await?;
     for bucket in servers.buckets().await?.into_iter().filter(has_own_policy) {
         let document = servers.bucket_setting(bucket.id, BucketSetting::Policy);
