@@ -293,11 +293,9 @@ groups:
 
       - alert: StrongroomRequestsFail
         # 501 is the answer to operations that Strongroom does not have. What a rate limit refuses is no fault either.
-        # Earlier builds have no metric for that.
         expr: >-
           (sum by (job, instance) (rate(strongroom_gateway_requests_total{status=~"5..",status!="501"}[5m]))
-          - sum by (job, instance) (rate(strongroom_gateway_throttled_requests_total[5m]))
-          or sum by (job, instance) (rate(strongroom_gateway_requests_total{status=~"5..",status!="501"}[5m])))
+          - sum by (job, instance) (rate(strongroom_gateway_throttled_requests_total[5m])))
           / sum by (job, instance) (rate(strongroom_gateway_requests_total[5m])) > 0.01
         for: 10m
         labels:

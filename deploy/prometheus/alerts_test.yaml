@@ -35,6 +35,8 @@ tests:
         values: 0+30000x290
       - series: strongroom_gateway_requests_total{job="strongroom", instance="a", operation="none", status="501"}
         values: 0+30000x290
+      - series: strongroom_gateway_throttled_requests_total{job="strongroom", instance="a"}
+        values: 0x290
       - series: strongroom_gateway_first_byte_seconds_bucket{job="strongroom", instance="a", operation="GetObject", le="0.5"}
         values: 0+30000x290
       - series: strongroom_gateway_first_byte_seconds_bucket{job="strongroom", instance="a", operation="GetObject", le="+Inf"}
@@ -256,6 +258,8 @@ tests:
         values: 0+90x120
       - series: strongroom_gateway_requests_total{job="strongroom", instance="g", operation="GetObject", status="503"}
         values: 0+10x120
+      - series: strongroom_gateway_throttled_requests_total{job="strongroom", instance="g"}
+        values: 0x120
       # This gateway refuses only at a ceiling.
       - series: strongroom_gateway_requests_total{job="strongroom", instance="h", operation="GetObject", status="503"}
         values: 0+10x120

@@ -16,9 +16,6 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use types::text::decode_text;
 
-pub(super) const EARLIER_BUILD: &str =
-    "the gateway runs an earlier build, which knows no imports and no cards";
-
 #[derive(clap::Args)]
 pub(super) struct CardOption {
     /// A file about licence, origin and purpose, in Markdown or Croissant; it is frozen with the version
@@ -54,7 +51,7 @@ impl Description {
             &[("dataset", version), ("description", "")],
         );
         let answer = answer.with_context(|| format!("asking about {version} of {bucket}"))?;
-        serde_json::from_slice(&answer).context(EARLIER_BUILD)
+        serde_json::from_slice(&answer).context("reading the description")
     }
 
     pub(super) fn print(self, as_json: bool) -> Result<()> {
@@ -116,12 +113,6 @@ pub(super) fn name(
     let mut request = client.prepare(Method::PUT, &of.bucket).query(&query);
     let context = || format!("naming {version} of {}", of.bucket);
     if card.is_some() || source.is_some() {
-        // An earlier gateway would ignore the body, and name the version without it.
-        let probe = [("digests", ""), ("prefix", &of.prefix), ("max-keys", "1")];
-        let probe = client
-            .request(&Method::GET, &of.bucket, &probe)
-            .with_context(context)?;
-        ensure!(probe.starts_with(b"{"), EARLIER_BUILD);
         request = request.body(json!({ "card": card, "source": source }).to_string());
     }
     Ok(serde_json::from_slice(

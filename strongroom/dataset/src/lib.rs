@@ -244,7 +244,6 @@ enum Action {
 #[derive(Clone, Serialize, Deserialize)]
 struct Version {
     name: String,
-    /// Earlier builds have none.
     identity: Option<String>,
     prefix: Option<String>,
     created: String,

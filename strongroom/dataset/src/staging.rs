@@ -73,8 +73,7 @@ impl<'a> Staging<'a> {
             .client
             .request(method, bucket, &[("dataset", version), (what, "")]);
         let answer = answer.with_context(|| format!("{doing} {version} of {bucket}"))?;
-        serde_json::from_slice(&answer)
-            .context("the gateway runs an earlier build, which cannot stage versions")
+        serde_json::from_slice(&answer).context("reading the gateway's answer")
     }
 
     fn write(&self, staging: DatasetStaging) -> Result<()> {

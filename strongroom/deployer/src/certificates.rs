@@ -50,7 +50,7 @@ pub(super) fn renew(server: Server<'_>, issuer: Server<'_>, old: &str) -> Step {
     )
 }
 
-/// A step that changes nothing. It fails for an earlier build, a wrong clock, or a root key that is out of reach.
+/// A step that changes nothing. It fails for a wrong clock, or a root key that is out of reach.
 pub(super) fn rehearse(server: Server<'_>, old: &str) -> Step {
     let (_, input) = replacement(server, server, old, &[]);
     server.step("can sign its certificate", "true".to_owned(), input)

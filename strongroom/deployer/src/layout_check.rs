@@ -235,10 +235,11 @@ impl<'a> FutureDisks<'a> {
                 setting.map(|it| Some(it) == self.wanted.settings.get(Setting::PROFILE)),
                 fits,
             ) {
+                // Neither the cluster nor a server's file names a profile.
                 (None, _) => (
                     None,
                     vec![format!(
-                        "new buckets get {in_use}, not {profile}: upgrade all servers, run strongroom metadata raise, and apply the file again"
+                        "new buckets get {in_use}, not {profile}, until you run: strongroom settings set profile {profile}"
                     )],
                 ),
                 (Some(false), true) => (None, vec![effect]),

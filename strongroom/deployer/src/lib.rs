@@ -222,15 +222,10 @@ fn recovery_warnings(target: &Cluster, replaces_ring_key: bool) -> Result<Vec<St
         return Ok(Vec::new());
     }
     let status = target.ask(recovery_commands::recovery::ask_status)?;
-    let warnings = status.iter().flat_map(cluster_status::recovery::warnings);
-    let missing = status
-        .as_ref()
-        .and_then(cluster_status::recovery::missing_key);
-    let warnings = missing.into_iter().chain(warnings);
+    let missing = cluster_status::recovery::missing_key(&status).into_iter();
+    let warnings = missing.chain(cluster_status::recovery::warnings(&status));
     let mut warnings: Vec<String> = warnings.map(|warning| warning.to_string()).collect();
-    if replaces_ring_key
-        && status.is_none_or(|status| status.keys.key_files != KeyFilesState::NotNeeded)
-    {
+    if replaces_ring_key && status.keys.key_files != KeyFilesState::NotNeeded {
         warnings.push(
             "A metadata server leaves, so the key files that are kept for a restore will open no later backup. Copy and \
              confirm them again afterwards, or keep a recovery key instead: strongroom recovery new-key"

@@ -33,22 +33,15 @@ impl ProxyLines<'_> {
 
     /// The command that replaces them. It leaves the file alone if the gateway would not start with the result.
     pub(super) fn replace(self, wanted: &[String]) -> String {
-        let fail = |why: &str| format!("{{ echo {} >&2; exit 1; }}", quoted(why));
-        let too_old = fail("this build has no trusted_proxies; upgrade the gateway first");
-        let several_lines = fail("write trusted_proxies in gateway.toml on one line");
+        let why = quoted("write trusted_proxies in gateway.toml on one line");
         // Keys must come before the tables.
         let script = format!(
-            "if grep -Eq '^ *trusted_proxies *=[^]]*$' gateway.toml; then {several_lines}; fi; \
+            "if grep -Eq '^ *trusted_proxies *=[^]]*$' gateway.toml; then echo {why} >&2; exit 1; fi; \
              cp -p gateway.toml gateway.toml.new && \
              {{ for line; do echo \"$line\"; done; grep -Ev {KEYS} gateway.toml; }} >gateway.toml.new && \
              touch {MARKER} && sync gateway.toml.new && mv gateway.toml.new gateway.toml"
         );
-        let edit = self.in_folder(&script, wanted);
-        if wanted.is_empty() {
-            return edit;
-        }
-        let help = self.commands.program(&["gateway", "--help"]);
-        format!("{help} | grep trusted-proxies >/dev/null || {too_old}; {edit}")
+        self.in_folder(&script, wanted)
     }
 
     /// The command that notes that the gateway has started with its file.
@@ -75,13 +68,13 @@ mod tests {
     use std::path::Path;
 
     /// Only these lines change, and they count only after the restart. A file that the gateway would refuse is not written.
-    /// Method: run the commands in a shell, with `echo` as the program.
+    /// Method: run the commands in a shell.
     #[test]
     fn the_lines_are_replaced_and_read() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("gateway.toml");
         let text = format!(
-            "[commands]\nshell = 'sh -c'\nuser = ''\nprogram = 'echo'\ndata = '{}'\n\
+            "[commands]\nshell = 'sh -c'\nuser = ''\ndata = '{}'\n\
              [servers.one]\nroles = ['metadata', 'storage', 'gateway']\ndisks = ['/a']",
             folder.path().display()
         );
@@ -91,16 +84,13 @@ mod tests {
             machine: &wanted.machines[0],
         };
         let run = |command: String| run_there("sh -c", &command, &[]).is_ok();
-        // `echo` stands for an earlier build, unless its help is replaced.
-        let replace =
-            |new: &[String]| run(lines.replace(new).replace("--help", "--trusted-proxies"));
+        let replace = |new: &[String]| run(lines.replace(new));
         let content = || fs::read_to_string(&file).unwrap();
         assert!(lines.are(&[]).is_err());
 
         let rest = "s3_tls = \"0.0.0.0:9443\"\n\n[metadata]\n1 = \"one:9011\"\n";
         let new = ["trusted_proxies = [\"10.0.1.0/24\"]".to_owned()];
         fs::write(&file, format!("proxy_mode=\"headers\"\n{rest}")).unwrap();
-        assert!(!run(lines.replace(&new)));
         assert!(replace(&new));
         assert_eq!(content(), format!("{}\n{rest}", new[0]));
         assert!(!lines.are(&new).unwrap());

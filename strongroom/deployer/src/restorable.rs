@@ -48,9 +48,7 @@ pub(super) fn await_copy(target: &Cluster, timeout: Duration) -> Result<Option<S
     let began = Instant::now();
     loop {
         let waited = began.elapsed();
-        let Some(status) = target.ask(ask_status)? else {
-            return Ok(None);
-        };
+        let status = target.ask(ask_status)?;
         if let Some(warning) = missing_key(&status) {
             eprintln!("note: {warning}");
             attention_if(

@@ -273,7 +273,7 @@ fn restore_first<'a>(
     let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?))?;
     ensure!(
         held.is_some_and(|held| held.entry == backup.about.entry),
-        "{} has restored an earlier state, because it runs an earlier build: stop its metadata server, install this \
+        "{} has restored another state than the one that it was sent: stop its metadata server, install this \
          build, and {AGAIN}",
         first.machine.name
     );

@@ -67,7 +67,7 @@ pub(super) fn plan(wanted: &SettingValues, report: &SettingsReport) -> (Vec<Step
     (steps, notes)
 }
 
-/// For a cluster whose servers cannot be asked: it does not exist yet, or runs an earlier build.
+/// For a cluster that does not exist yet.
 pub(super) fn empty_report(level: u32) -> SettingsReport {
     SettingsReport {
         level,

@@ -6,7 +6,6 @@ use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use messages::admin::ServerRole;
-use messages::metadata::MetadataError;
 use messages::shard_store::DiskState;
 use messages::{AdminService, Approvals};
 use server::certificates::greeting::Greeter;
@@ -137,10 +136,8 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         let members = members.context("asking for the metadata servers")?;
         let slots = AdminService::slots(servers).await;
         let slots = slots.context("asking for the disks")?;
-        let settings = match servers.cluster_settings().await {
-            Err(MetadataError::NoSuchCall) => super::settings::empty_report(0),
-            report => report.context("asking for the settings")?,
-        };
+        let settings = servers.cluster_settings().await;
+        let settings = settings.context("asking for the settings")?;
         Ok((all, members, slots, settings))
     })?;
     let recovery = target.ask(recovery_commands::recovery::ask_status)?;
@@ -157,7 +154,6 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
     let removed = removed.filter_map(|it| Some(((it.node?, it.folder.clone()?), it.shards)));
     let answered = status.as_ref().filter(|status| status.health.is_some());
     let profile = answered.map(|status| status.profile);
-    let has_groups = slots.disks.iter().any(|disk| disk.slots > 0);
     let classes = status.iter().flat_map(|status| &status.classes);
     let spinning = classes.filter(|of| of.class == DiskClass::Spinning);
     let readers = members.iter().filter(|member| member.reader);
@@ -169,16 +165,12 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
         learners: learners.map(|member| member.node).collect(),
         admin: target.connection_file()?.admin,
         settings: Some(settings),
-        lacks_recovery_key: recovery.is_some_and(|it| it.lacks_key),
+        lacks_recovery_key: recovery.lacks_key,
         space: space.collect(),
         shared_devices: status.iter().flat_map(|it| it.shared_devices()).collect(),
         removed: removed.collect(),
         profile,
-        // Servers of earlier builds do not name their profiles.
-        profiles: match slots.profiles.is_empty() && has_groups {
-            true => Vec::from_iter(profile),
-            false => slots.profiles,
-        },
+        profiles: slots.profiles,
         ..ClusterState::default()
     };
     let former = servers.iter().filter(|server| server.removed);

@@ -55,7 +55,7 @@ impl Finding {
     }
 }
 
-/// The worst first. Servers of earlier builds make no checkup.
+/// The worst first.
 pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
     let mut all = Vec::new();
     if let Some(why) = &status.checkup_failure {

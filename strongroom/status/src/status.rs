@@ -29,7 +29,7 @@ pub struct ClusterStatus {
     pub all_disks: Option<Vec<DiskReport>>,
     /// How safe the data is. None while the metadata servers do not answer, and if one of them is asked for the status.
     pub health: Option<ClusterHealth>,
-    /// What gateways and metadata servers can do now. None from earlier builds, and with a `checkup_failure`.
+    /// What gateways and metadata servers can do now. None if the checkup has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checkup: Option<Checkup>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -177,23 +177,17 @@ impl fmt::Display for ClusterStatus {
 
 impl ClusterStatus {
     fn write_checkup(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.checkup {
-            Some(found) => {
-                let working = found
-                    .gateways
-                    .iter()
-                    .filter(|it| it.state == GatewayState::Works);
-                writeln!(
-                    f,
-                    "gateways {} of {} write and read",
-                    working.count(),
-                    found.gateways.len()
-                )?;
-            }
-            None if self.health.is_some() && self.checkup_failure.is_none() => {
-                writeln!(f, "gateways not tried: servers run an earlier build")?;
-            }
-            None => {}
+        if let Some(found) = &self.checkup {
+            let working = found
+                .gateways
+                .iter()
+                .filter(|it| it.state == GatewayState::Works);
+            writeln!(
+                f,
+                "gateways {} of {} write and read",
+                working.count(),
+                found.gateways.len()
+            )?;
         }
         for finding in checkup::findings(self) {
             writeln!(

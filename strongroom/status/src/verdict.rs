@@ -252,7 +252,7 @@ mod tests {
                 Level::Good,
                 "All your data is safe",
             ),
-            // The metadata servers run an earlier build, and count nothing.
+            // The health does not count the disk yet.
             (
                 |status| status.disks[0].state = DiskState::Absent("gone".into()),
                 Level::Warn,

@@ -34,11 +34,6 @@ pub struct AdminApi {
     answered: OnceLock<SocketAddr>,
 }
 
-/// The server has no such route: it is of another role, or of an earlier build.
-#[derive(Debug, thiserror::Error)]
-#[error("{0} does not know this request: it has another role, or runs an earlier build")]
-pub struct UnknownRoute(HostAddress);
-
 /// No whole answer has come, so nothing is known of what was asked.
 #[derive(Debug, thiserror::Error)]
 #[error("{0} does not answer: {1}")]
@@ -121,7 +116,9 @@ impl AdminApi {
         }
         Err(match serde_json::from_str::<AdminError>(&answer) {
             Ok(refusal) => anyhow!(refusal.message),
-            Err(_) if status == StatusCode::NOT_FOUND => UnknownRoute(address.clone()).into(),
+            Err(_) if status == StatusCode::NOT_FOUND => anyhow!(
+                "{address} does not know this request: it has another role, or runs another version"
+            ),
             Err(_) => anyhow!("{address} answered {status}: {}", answer.trim()),
         })
     }
@@ -266,6 +263,7 @@ mod tests {
         let named = |node| api(all[2], Some(gateway(node)));
         assert_eq!(named(4).get::<String>("/status").unwrap(), "second");
         named(5).text("/status").expect_err("it is another server");
-        assert!(named(4).text("/other").unwrap_err().is::<UnknownRoute>());
+        let unknown = named(4).text("/other").unwrap_err().to_string();
+        assert!(unknown.contains("does not know this request"), "{unknown}");
     }
 }

@@ -130,8 +130,7 @@ impl Cluster {
         let file = self.cluster.display();
         ensure!(
             !addresses.is_empty(),
-            "no server in {file} says where the metadata servers are, which earlier builds cannot; upgrade that server, \
-             or name a metadata server under [metadata]"
+            "no server in {file} says where the metadata servers are; name a metadata server under [metadata]"
         );
         let cluster = Identity::from_certificate(&caller.certificate())?.cluster;
         let (written_in, listed) = (format!("[metadata] of {file}"), self.listed()?);

@@ -3,7 +3,6 @@
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use messages::LabelNames;
-use messages::metadata::MetadataError;
 use std::fmt;
 use std::str::FromStr;
 use types::label::ParseLabelError;
@@ -73,12 +72,7 @@ pub fn is_unknown_label(error: &anyhow::Error) -> bool {
 
 /// The names that metadata servers know: all.
 pub async fn names_at(servers: &RemoteMetadata) -> Result<LabelCatalogue> {
-    match servers.labels().await {
-        // Servers of an earlier build know no names.
-        Err(MetadataError::NoSuchCall) => Ok(LabelCatalogue::default()),
-        entries => {
-            let entries = entries.context("asking for the names of labels")?;
-            Ok(LabelCatalogue::of_checked(entries))
-        }
-    }
+    let entries = servers.labels().await;
+    let entries = entries.context("asking for the names of labels")?;
+    Ok(LabelCatalogue::of_checked(entries))
 }

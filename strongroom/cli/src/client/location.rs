@@ -18,7 +18,7 @@ pub struct Location {
 /// A bucket that the user's key does not see. It is missing, or its label is above that of the key.
 pub struct NewBucket {
     name: String,
-    /// The label of the key, which it would get. `None`: the gateway runs an earlier build.
+    /// The label of the key, which it would get. `None`: the gateway runs 0.5.0.
     pub label: Option<String>,
     pub has_object_lock: bool,
 }

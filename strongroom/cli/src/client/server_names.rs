@@ -3,12 +3,11 @@
 //! A process runs one command on one cluster, so it has one list of names. A command that shows servers gets the list
 //! beside its first call to the metadata servers. Without the list, servers are shown as ids.
 
-use super::cluster::{Cluster, is_role_refused};
+use super::cluster::Cluster;
 use anyhow::{Context, Result};
 use client::RemoteMetadata;
 use messages::AdminService;
 use messages::admin::ServerRole;
-use messages::metadata::MetadataError;
 use std::convert::Infallible;
 use std::fmt;
 use std::str::FromStr;
@@ -188,17 +187,12 @@ impl fmt::Display for UnknownServer {
 impl std::error::Error for UnknownServer {}
 
 impl Cluster {
-    /// The present names. Metadata servers of an earlier build know none.
+    /// The present names.
     pub fn server_names(&self) -> Result<ServerNames> {
-        self.ask(
-            async |servers: &RemoteMetadata| match servers.server_names().await {
-                Err(MetadataError::NoSuchCall) => Ok(ServerNames::default()),
-                names => match names.context("asking for the names of the servers") {
-                    Err(error) if is_role_refused(&error) => Ok(ServerNames::default()),
-                    names => names,
-                },
-            },
-        )
+        self.ask(async |servers: &RemoteMetadata| {
+            let names = servers.server_names().await;
+            names.context("asking for the names of the servers")
+        })
     }
 }
 

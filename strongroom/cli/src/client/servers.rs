@@ -13,7 +13,6 @@ use client::{RemoteMetadata, ScrubReport};
 use cluster_status::status::ClusterStatus;
 use messages::AdminService;
 use messages::admin::{DiskSlots, ServerInfo, ServerRole};
-use messages::metadata::MetadataError;
 use messages::shard_store::{DiskReport, DiskState};
 use std::collections::BTreeMap;
 use std::iter;
@@ -156,12 +155,7 @@ impl Cluster {
             }
         };
         match members {
-            Err(error) => {
-                // Servers from before 0.1.0 answer that they do not know the call.
-                if error.root_cause().downcast_ref() != Some(&MetadataError::NoSuchCall) {
-                    status.refused = Some("the metadata servers do not answer".to_owned());
-                }
-            }
+            Err(_) => status.refused = Some("the metadata servers do not answer".to_owned()),
             Ok(members) => {
                 let asked = |member: &&Member| member.removed || self.server_of(member).is_ok();
                 for member in members.iter().filter(asked) {

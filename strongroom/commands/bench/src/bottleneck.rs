@@ -259,7 +259,7 @@ mod tests {
             );
 
             let in_part = Disks {
-                failures: vec!["a server runs an earlier build".to_owned()],
+                failures: vec!["a server does not answer".to_owned()],
                 ..disks
             };
             let hardware = Hardware {

@@ -14,7 +14,7 @@ use host::duration::{exact_duration, parse_duration};
 use host::stdout::write_line;
 use messages::Sites;
 use messages::accounts::Selection;
-use messages::metadata::{Bucket, BucketTransfers, Dataset, MetadataError};
+use messages::metadata::{Bucket, BucketTransfers, Dataset};
 use messages::recoding::BucketSpace;
 use messages::usage::{
     BucketKeyVersions, BucketUsage, LifecycleUsage, QuotaHolder, ResealProgress,
@@ -250,14 +250,8 @@ async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result
     for (value, of) in values.iter_mut().zip(&buckets) {
         let versions = servers.datasets(of.bucket.id).await?;
         value["datasets"] = versions.iter().map(version_json).collect();
-        value["transfers"] = match servers.bucket_transfers(of.bucket.id).await {
-            Err(MetadataError::NoSuchCall) => Value::Null,
-            transfers => transfers_json(&transfers?),
-        };
-        let space = match servers.bucket_space(of.bucket.id).await {
-            Err(MetadataError::NoSuchCall) => None,
-            space => Some(space?),
-        };
+        value["transfers"] = transfers_json(&servers.bucket_transfers(of.bucket.id).await?);
+        let space = servers.bucket_space(of.bucket.id).await?;
         value["space"] = json!(space);
         let label = names.text(&of.bucket.label);
         let mut lines = vec![table(of, owners.name(&of.bucket), &label, space)];
@@ -313,8 +307,7 @@ impl OwnerNames {
         let owners = Some(Selection::WithIds(owners.collect()));
         let users = servers.users(owners.clone()).await?;
         let users = users.into_iter().map(|it| (it.id, it.name));
-        // Early builds know no roles.
-        let roles = servers.roles(None, owners).await.into_iter().flatten();
+        let roles = servers.roles(None, owners).await?.into_iter();
         Ok(Self(
             users
                 .chain(roles.map(|it| (it.id, format!("role/{}", it.name))))
@@ -338,7 +331,7 @@ impl OwnerNames {
     }
 }
 
-fn table(of: &BucketUsage, owner: &str, label: &str, space: Option<BucketSpace>) -> String {
+fn table(of: &BucketUsage, owner: &str, label: &str, space: BucketSpace) -> String {
     let BucketUsage {
         bucket,
         usage,
@@ -365,7 +358,7 @@ fn table(of: &BucketUsage, owner: &str, label: &str, space: Option<BucketSpace>)
         rows.push(row("cut", "even"));
     }
     rows.extend(quota::usage_rows(usage));
-    if let Some(space) = space.filter(|it| it.counted.blobs > 0) {
+    if space.counted.blobs > 0 {
         rows.push(row("overhead", &overhead_text(space)));
     }
     rows.push(row("quota", &quota::quota_text(quota)));

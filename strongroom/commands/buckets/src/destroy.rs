@@ -163,17 +163,11 @@ pub fn run(options: Options) -> Result<()> {
 
 /// A destruction does not end by itself if the cluster has a recovery key.
 fn announce_new_key(cluster: &Cluster) -> Result<()> {
-    let key =
-        cluster.ask(
-            async |servers: &RemoteMetadata| match servers.recovery_status().await {
-                Err(MetadataError::NoSuchCall) => Ok(None),
-                status => Ok(status
-                    .context("asking for the recovery key")?
-                    .keys
-                    .recovery_key),
-            },
-        )?;
-    if let Some(key) = key {
+    let status = cluster.ask(async |servers: &RemoteMetadata| {
+        let status = servers.recovery_status().await;
+        status.context("asking for the recovery key")
+    })?;
+    if let Some(key) = status.keys.recovery_key {
         eprintln!(
             "strongroom: before it ends, a destruction waits for a new recovery key, because key {key} opens what is \
              destroyed. When `strongroom destroy status` asks for it, run: strongroom recovery new-key"

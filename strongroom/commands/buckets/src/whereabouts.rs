@@ -54,6 +54,7 @@ impl Whereabouts {
             .find(|it| target.is_bucket(it.id))
             .map(|it| it.tenant);
         let sources = match servers.copy_sources().await {
+            // 0.5.0 does not know the call.
             Err(MetadataError::NoSuchCall) => all_buckets(servers).await?,
             sources => sources?,
         };

@@ -22,7 +22,7 @@ pub(crate) async fn remove_member(
         .find(|it| it.node == node);
     let is_silent =
         member.is_some_and(|it| !it.leader && it.silent_ms.is_none_or(|ms| ms > SILENT_MS));
-    // Earlier builds have no trails.
+    // They only serve the note below, so a failure does not stop the removal.
     let anchors = servers.trail_anchors().await.unwrap_or_default();
     let name = known().shown(node);
     if is_silent && anchors.iter().any(|anchor| anchor.node == node) {
@@ -56,10 +56,8 @@ mod tests {
 
     #[test]
     fn only_a_handover_is_waited_for() {
-        let released = "its audit trail is being handed over: 1 of 2 records";
         for (text, expected) in [
             ("half; again [HandoverUnderWay]", Some("half")),
-            (released, Some(released)),
             ("it is the last voter", None),
         ] {
             let error = MetadataError::MembersUnchanged(text.into());

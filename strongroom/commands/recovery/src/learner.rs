@@ -47,9 +47,6 @@ pub(crate) async fn add(
                 }
             }
             Ok(_) => bail!("{node} is in a state that this version does not know"),
-            Err(MetadataError::NoSuchCall) => bail!(
-                "the leader runs an earlier build, which knows no readers: upgrade the cluster, and raise its feature level"
-            ),
             // An election must not end a wait of hours.
             Err(MetadataError::Unavailable(_))
                 if watch.as_ref().is_some_and(|it| !it.has_stalled(now)) => {}

@@ -14,7 +14,6 @@ use messages::admin::{
     AuditFinding, BackupInfo, BackupProgress, FeatureLevels, MetadataMember, ServerAudit,
     ServerRole,
 };
-use messages::metadata::MetadataError;
 use server::role;
 use std::time::Duration;
 use types::NodeId;
@@ -190,21 +189,11 @@ pub fn run(options: Options) -> Result<()> {
 }
 
 fn backup(name: &str, cluster: &Cluster) -> Result<()> {
-    let (by, written) = cluster.ask(async |servers: &RemoteMetadata| {
-        let begun = match servers.begin_backup(name.to_owned()).await {
-            // An earlier build answers when the backup is written.
-            Err(MetadataError::NoSuchCall) => {
-                let written = AdminService::backup(servers, name.to_owned()).await;
-                written.map(|written| (written.node, Some(written)))
-            }
-            begun => begun.map(|by| (by, None)),
-        };
+    let by = cluster.ask(async |servers: &RemoteMetadata| {
+        let begun = servers.begin_backup(name.to_owned()).await;
         begun.with_context(|| format!("beginning the backup {name}"))
     })?;
-    let written = match written {
-        Some(written) => written,
-        None => await_backup(by, name, cluster)?,
-    };
+    let written = await_backup(by, name, cluster)?;
     if cluster.json {
         return write_json(&written);
     }
@@ -213,19 +202,12 @@ fn backup(name: &str, cluster: &Cluster) -> Result<()> {
     write_line(&format!("folder   {}", written.folder))?;
     write_line(&format!("entry    {entry}"))?;
     // The backup is written, whatever becomes of this question.
-    let status = cluster.ask(super::recovery::ask_status).unwrap_or_default();
-    let warning = status
-        .as_ref()
-        .and_then(cluster_status::recovery::outdated_key_files);
-    match (warning, written.ring.filter(|_| status.is_none())) {
-        (Some(warning), _) => write_line(&format!("keys     {warning}")),
-        // An earlier build does not know what is kept.
-        (None, Some(ring)) => write_line(&format!(
-            "keys     master key {ring}, which was made when a metadata server was removed: for a restore, copy root.key and \
-             slot of a metadata server again"
-        )),
-        (None, None) => Ok(()),
+    if let Ok(status) = cluster.ask(super::recovery::ask_status)
+        && let Some(warning) = cluster_status::recovery::outdated_key_files(&status)
+    {
+        write_line(&format!("keys     {warning}"))?;
     }
+    Ok(())
 }
 
 /// Waits until a server has written a backup.
@@ -313,8 +295,6 @@ fn status(cluster: &Cluster) -> Result<()> {
         let members = servers.members().await;
         let members = members.context("asking for the metadata servers")?;
         let held = match tokio::time::timeout(QUORUM_TIMEOUT, servers.held()).await {
-            // Earlier builds never hold deletions.
-            Ok(Err(MetadataError::NoSuchCall)) => Ok(None),
             Ok(held) => held.context("asking whether deletions are held"),
             Err(_) => Err(anyhow!("no majority of the metadata servers works")),
         };

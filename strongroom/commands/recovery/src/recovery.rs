@@ -14,7 +14,6 @@ use cluster_status::recovery::{lines, missing_key, warnings};
 use host::files;
 use host::stdout::write_line;
 use messages::Recovery;
-use messages::metadata::MetadataError;
 use messages::recovery::{RecoveryKeyId, RecoveryStatus};
 use seal::recovery::RecoveryKey;
 use serde_json::json;
@@ -68,21 +67,14 @@ pub fn run(options: Options) -> Result<()> {
     }
 }
 
-/// Whether the cluster could be restored. `None` if its servers do not say.
-pub async fn ask_status(servers: &RemoteMetadata) -> Result<Option<RecoveryStatus>> {
-    match servers.recovery_status().await {
-        Err(MetadataError::NoSuchCall) => Ok(None),
-        status => status.map(Some).context("asking about backups and keys"),
-    }
-}
-
-async fn known_status(servers: &RemoteMetadata) -> Result<RecoveryStatus> {
-    let status = ask_status(servers).await?;
-    status.context("the leader of the metadata servers runs an earlier build, which does not know what is kept")
+/// Whether the cluster could be restored.
+pub async fn ask_status(servers: &RemoteMetadata) -> Result<RecoveryStatus> {
+    let status = servers.recovery_status().await;
+    status.context("asking about backups and keys")
 }
 
 fn status(cluster: &Cluster) -> Result<()> {
-    let status = cluster.ask(known_status)?;
+    let status = cluster.ask(ask_status)?;
     let missing = missing_key(&status);
     if !cluster.json {
         write_line(&named(&lines(&status).join("\n")))?;
@@ -137,7 +129,7 @@ fn new_key(options: &NewKey, cluster: &Cluster) -> Result<()> {
 
 /// Makes a recovery key in the operator's folder, unless the cluster has one.
 pub fn make_first_key(cluster: &Cluster) -> Result<()> {
-    if cluster.ask(known_status)?.keys.recovery_key.is_some() {
+    if cluster.ask(ask_status)?.keys.recovery_key.is_some() {
         return Ok(());
     }
     let (key, folder) = (RecoveryKey::random(), KeyFolder::of(cluster)?);
@@ -157,7 +149,7 @@ pub fn keeping_advice(file: &Path) -> String {
 /// Returns whether the key is in use, and words for that.
 fn write_and_confirm(key: &RecoveryKey, file: &Path, cluster: &Cluster) -> Result<(bool, String)> {
     // A cluster that does not answer leaves no file behind.
-    let before = cluster.ask(known_status)?;
+    let before = cluster.ask(ask_status)?;
     recovery_key::write(file, key, Some(&authority(cluster)?))?;
     let confirm = format!(
         "strongroom recovery confirm --recovery-key {}",
@@ -234,7 +226,7 @@ fn print_shares(key: &RecoveryKey, needed: u8, of: u8, as_json: bool) -> Result<
 
 fn confirm(kept: &KeptKeys, cluster: &Cluster) -> Result<()> {
     let (is_confirmed, text) = cluster.ask(async |servers: &RemoteMetadata| {
-        let before = known_status(servers).await?.keys;
+        let before = ask_status(servers).await?.keys;
         let ring = before.ring;
         match kept {
             KeptKeys::RecoveryKey(key) => {

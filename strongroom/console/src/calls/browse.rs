@@ -75,8 +75,7 @@ pub(super) fn label(bucket: &BucketName, key: Option<String>) -> Result<Value> {
     key.map(|key| head(&format!("{bucket}/{key}")))
         .transpose()?;
     let numbers = headers.get("x-strongroom-label-numbers");
-    let numbers =
-        numbers.context("the gateway runs an earlier build, which does not tell the label")?;
+    let numbers = numbers.context("the gateway's response has no label")?;
     Ok(json!(
         label_name(&headers).as_deref().unwrap_or(numbers.to_str()?)
     ))

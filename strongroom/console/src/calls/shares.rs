@@ -96,7 +96,7 @@ impl StoredPolicy {
                 let etag = answer
                     .headers
                     .get("etag")
-                    .context("the gateway runs an earlier build")?;
+                    .context("the gateway's response has no ETag")?;
                 (
                     serde_json::from_slice(&answer.body)?,
                     ("if-match", etag.to_str()?.to_owned()),

@@ -8,7 +8,6 @@ use super::parts::PartUpload;
 use super::target::Target;
 use crate::source::{Source, SourceFile};
 use anyhow::{Context, Result};
-use cli::client::s3_client::refusal;
 use messages::metadata::{ContentDigests, MarkMatch};
 use reqwest::Method;
 use seal::md5::Md5;
@@ -89,13 +88,9 @@ fn ask(target: &Target<'_>, keys: &Value) -> Result<Vec<ErasedKey>> {
         .client
         .prepare(Method::POST, source.map_or(&location.bucket, |it| it.0));
     let request = request.query(&[("erased", ""), ("prefix", &location.prefix)]);
-    Ok(
-        match request.body(serde_json::to_vec(keys)?).persistent().send() {
-            // The gateway runs an earlier build.
-            Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 412) => Vec::new(),
-            answer => serde_json::from_slice(&answer.context("asking for erased records")?.body)?,
-        },
-    )
+    let answer = request.body(serde_json::to_vec(keys)?).persistent().send();
+    let answer = answer.context("asking for erased records")?;
+    Ok(serde_json::from_slice(&answer.body)?)
 }
 
 impl ErasedKey {

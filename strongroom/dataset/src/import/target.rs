@@ -1,6 +1,5 @@
 //! The bucket that an import writes to.
 
-use crate::description::EARLIER_BUILD;
 use crate::findings::{Findings, Kind};
 use crate::pace::Pace;
 use crate::source::content_headers::NAMED_KEY;
@@ -226,7 +225,7 @@ impl<'a> Target<'a> {
             .persistent()
             .send();
         let answer = answer.with_context(|| format!("listing {}", self.location))?;
-        serde_json::from_slice(&answer.body).context(EARLIER_BUILD)
+        serde_json::from_slice(&answer.body).context("reading the list of objects")
     }
 }
 

@@ -137,7 +137,7 @@ impl Standing {
             };
         let (Some(sent), Some(own)) = (&sender.transfers.protection, &mirror.transfers.protection)
         else {
-            return vec!["what cannot be known: a site runs an earlier release".to_owned()];
+            return vec!["what cannot be known: a site does not report its protection".to_owned()];
         };
         let is_behind = !sender
             .transfers

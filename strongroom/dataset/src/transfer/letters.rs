@@ -1,6 +1,6 @@
 //! Carries the letters in which sites ask each other to erase. A takedown list fills many.
 
-use super::sides::{EarlierBuild, ask};
+use super::sides::ask;
 use anyhow::{Context, Result};
 use cli::client::s3_client::S3Client;
 use messages::letters::SiteLetter;
@@ -20,17 +20,9 @@ pub(super) struct Mailbox<'a>(pub(super) &'a S3Client, pub(super) &'a str);
 impl Mailbox<'_> {
     /// Returns the bucket's own first letters, one for each site.
     pub(super) fn exchange(self, letters: &[String]) -> Result<Vec<String>> {
-        match ask(
-            self.0,
-            Method::POST,
-            self.1,
-            &[("letters", "")],
-            &json!(letters).to_string(),
-        ) {
-            // The requests stay outstanding.
-            Err(error) if error.is::<EarlierBuild>() => Ok(Vec::new()),
-            answer => answer.context("carrying requests to erase"),
-        }
+        let body = json!(letters).to_string();
+        ask(self.0, Method::POST, self.1, &[("letters", "")], &body)
+            .context("carrying requests to erase")
     }
 
     /// Hands over the letters that follow the bucket's own `letters`, and brings back the replies.
@@ -74,7 +66,7 @@ impl Mailbox<'_> {
     }
 }
 
-/// They have a file of their own, because earlier builds would refuse a longer receipt.
+/// The letters have a file of their own beside the receipt.
 pub(super) fn beside(receipt: &Path) -> PathBuf {
     receipt.with_added_extension("letters")
 }

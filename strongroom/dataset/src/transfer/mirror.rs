@@ -24,7 +24,6 @@ pub(super) struct Transfers {
     pub(super) exports: Vec<LedgerEntry>,
     pub(super) replications: Vec<Lag>,
     pub(super) mirror: Option<Mirror>,
-    /// `None`: the site runs an earlier build, and does not know the next either.
     pub(super) protection: Option<Protection>,
     /// The identities of the versions that show just what the bucket has now.
     #[serde(default)]

@@ -4,7 +4,7 @@ use crate::pace::Pace;
 use anyhow::Context;
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use cli::client::s3_client::{S3Client, S3Download, SLOWEST_STREAM, refusal};
+use cli::client::s3_client::{S3Client, S3Download, SLOWEST_STREAM};
 use cli::output::display::printable;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
@@ -27,10 +27,6 @@ pub(super) struct LedgerEntry {
     #[serde(default)]
     pub(super) outdated: bool,
 }
-
-#[derive(Debug, thiserror::Error)]
-#[error("the gateway runs an earlier build, which does not know this request")]
-pub(super) struct EarlierBuild;
 
 /// A transfer at its sender.
 pub(super) struct Outgoing<'a> {
@@ -107,18 +103,9 @@ pub(super) fn ask<T: DeserializeOwned>(
     query: &[(&str, &str)],
     body: &str,
 ) -> Result<T> {
-    match client
-        .prepare(method, bucket)
-        .query(query)
-        .body(body.to_owned())
-        .persistent()
-        .send()
-    {
-        Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 412) => {
-            Err(EarlierBuild.into())
-        }
-        answer => serde_json::from_slice(&answer?.body).context(EarlierBuild),
-    }
+    let request = client.prepare(method, bucket).query(query);
+    let answer = request.body(body.to_owned()).persistent().send()?;
+    serde_json::from_slice(&answer.body).context("reading the gateway's answer")
 }
 
 impl<'a> Outgoing<'a> {

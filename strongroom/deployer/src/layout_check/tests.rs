@@ -80,7 +80,7 @@ fn a_drain_that_cannot_end_is_refused() {
 /// Whenever new buckets do not get the file's profile, the plan changes that, says why not, or is refused.
 #[test]
 fn another_profile_is_never_passed_over() {
-    // servers, the file's profile, the profile in use, whether the servers tell their settings, outcome
+    // servers, the file's profile, the profile in use, whether the settings name a profile, outcome
     for (servers, file, in_use, tells, expected) in [
         (3, "4+2", "4+2", true, ""),
         (6, "8+3", "4+2", true, "8+3 is for new buckets"),

@@ -141,7 +141,7 @@ impl Planner<'_> {
                 .replace('|', r"\|")
                 .replace('&', r"\&")
         });
-        // Earlier builds refuse a file with this key.
+        // As `join` does, this leaves out an empty list.
         let spinning = match spinning.is_empty() {
             true => spinning,
             false => format!("\\nspinning_disks = [{spinning}]"),

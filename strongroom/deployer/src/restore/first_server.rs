@@ -177,17 +177,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_are_read_by_their_codes_or_as_released() {
+    fn reports_are_read_by_their_codes() {
         let newest = "access   as in that state";
         for (printed, line, has_admitted) in [
             ("access   all\ncode     [AccessAsInBackup]", newest, true),
+            ("repeat   labels\ncode [AccessAsInBackup]", newest, true),
             (
                 "access   none\ncode [AccessForNobody]",
                 "access   none",
                 false,
             ),
-            ("access   as in the backup\nrepeat   labels", newest, true),
-            ("access   nobody", "access   nobody", false),
         ] {
             assert_eq!(read_report(printed, true), (vec![line], has_admitted));
         }

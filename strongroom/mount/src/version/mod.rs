@@ -30,7 +30,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
-use types::reason::Reason;
 
 const IDENTITY: &str = "x-strongroom-dataset-identity";
 const GONE: &str = "the data set version was removed, or your label does not cover it any more";
@@ -260,10 +259,6 @@ async fn unless_silent<T>(step: impl Future<Output = Result<T>>) -> Result<T> {
 fn failure(error: &anyhow::Error) -> Failure {
     noticed(match refusal(error) {
         Some(it) if it.code == "NoSuchBucket" => Failure::Refused(GONE.into()),
-        // During an upgrade, the next attempt may reach a newer one.
-        Some(it) if it.code == "InvalidRequest" && it.has_reason(Reason::BatchIdentityUnknown) => {
-            Failure::Unavailable("a gateway is too old for `mount`; upgrade the cluster".into())
-        }
         Some(it) if it.is_transient() => Failure::Unavailable(it.to_string().into()),
         Some(it) => Failure::Refused(it.to_string().into()),
         None if let Some(credentials) = error.downcast_ref::<CredentialError>() => {

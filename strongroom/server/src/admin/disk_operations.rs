@@ -79,12 +79,7 @@ impl DiskOperations {
             self.ensure_replaceable(lost).await?;
         }
         // A replacement that was interrupted continues with the disk that it began with.
-        let begun = match self.upkeep.successor(lost).await {
-            // The metadata server runs an older build.
-            Err(MetadataError::NoSuchCall) => None,
-            begun => begun?,
-        };
-        let id = match begun {
+        let id = match self.upkeep.successor(lost).await? {
             Some(id) => id,
             None => self.upkeep.reserve_disk_id().await?,
         };

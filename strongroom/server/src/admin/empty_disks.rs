@@ -9,7 +9,6 @@ use anyhow::Result;
 use futures::future::join_all;
 use gateway::ReplaceRequest;
 use messages::ShardStore;
-use messages::metadata::MetadataError;
 use messages::shard_store::DiskState;
 use std::path::Path;
 use std::sync::Arc;
@@ -83,9 +82,8 @@ impl DiskOperations {
             None => self.add(folder, present).await?,
         };
         tracing::info!(folder = %folder.display(), %disk, "an empty disk was found and admitted");
-        match self.upkeep.note_found_disk(disk, lost).await {
-            Ok(()) | Err(MetadataError::NoSuchCall) => {}
-            Err(error) => tracing::warn!(%disk, %error, "the log of events may lack the new disk"),
+        if let Err(error) = self.upkeep.note_found_disk(disk, lost).await {
+            tracing::warn!(%disk, %error, "the log of events may lack the new disk");
         }
         Ok(())
     }

@@ -20,10 +20,8 @@ use futures::future::{BoxFuture, join, join4};
 use gateway::{DrainSignal, EventStatus, HealthServer, MetricsRecorder, StatusReporter};
 use host::listen_address::optional_listen_address;
 use messages::checkup::Checkup;
-use messages::metadata::MetadataError;
 use messages::shard_store::{DiskReport, DiskState, share_free_space};
 use messages::upkeep::ClusterHealth;
-use messages::upkeep_news::UpkeepNews;
 use messages::{ShardStore, UpkeepService, UsageService};
 use metadata::raft::RaftNode;
 use metadata::shared_servers::SharedServers;
@@ -127,7 +125,7 @@ impl Report {
         let (mut status, checkup) =
             join(self.status_of_data(), sources.checkup(probe_age_ms)).await;
         match checkup {
-            Ok(checkup) => status.checkup = checkup,
+            Ok(checkup) => status.checkup = Some(checkup),
             // Without a health, the status says already that the metadata servers do not answer.
             Err(why) => status.checkup_failure = status.health.is_some().then_some(why),
         }
@@ -332,7 +330,7 @@ impl DiskSources {
     async fn table(&self) -> Result<GroupTable> {
         let held = || self.known_table.lock();
         let known = Arc::clone(&held());
-        let Some(update) = UpkeepNews::since(known.version, &*self.upkeep).await?.table else {
+        let Some(update) = self.upkeep.news(known.version).await?.table else {
             return Ok(GroupTable::clone(&known));
         };
         let table = update.applied_to(&known);
@@ -349,12 +347,9 @@ impl DiskSources {
         health.ok()
     }
 
-    /// None if the leader runs an earlier build.
-    async fn checkup(&self, probe_age_ms: u64) -> Result<Option<Checkup>, String> {
+    async fn checkup(&self, probe_age_ms: u64) -> Result<Checkup, String> {
         match timeout(CHECKUP_TIMEOUT, self.upkeep.checkup(probe_age_ms)).await {
-            Ok(Ok(checkup)) => Ok(Some(checkup)),
-            Ok(Err(MetadataError::NoSuchCall)) => Ok(None),
-            Ok(Err(error)) => Err(error.to_string()),
+            Ok(checkup) => checkup.map_err(|error| error.to_string()),
             Err(_) => Err("the leader has not answered in time".to_owned()),
         }
     }
@@ -477,8 +472,10 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use messages::calls::{Call, RemoteServices, Transport};
+    use messages::metadata::MetadataError;
     use messages::shard_store::{PutError, PutShard, ReadError, ReadShard};
     use messages::upkeep::RepairBacklog;
+    use messages::upkeep_news::{UpkeepNews, WaitingTasks};
     use tokio::time::Instant;
     use types::shard::ChunkDescription;
     use types::{DiskId, ShardKey, codec};
@@ -491,13 +488,16 @@ mod tests {
             let Some(health) = &self.0 else {
                 return std::future::pending().boxed();
             };
-            // As an older build.
-            if call.path.ends_with("news") {
-                return std::future::ready(Err(MetadataError::NoSuchCall)).boxed();
-            }
+            let news = UpkeepNews {
+                table: None,
+                waiting: WaitingTasks {
+                    deletes: false,
+                    repairs: false,
+                },
+            };
             let answer = match call.path.ends_with("health") {
                 true => codec::encode(&Ok::<_, MetadataError>(health)),
-                false => codec::encode(&Ok::<Option<GroupTable>, MetadataError>(None)),
+                false => codec::encode(&Ok::<_, MetadataError>(news)),
             };
             std::future::ready(Ok(answer)).boxed()
         }

@@ -162,12 +162,8 @@ pub(crate) async fn admit_empty_folders(
         let note = describe_new_disk(folder, disk)
             .await
             .with_context(context)?;
-        match upkeep.note_disks(vec![note]).await {
-            // The metadata server runs an older build.
-            Ok(()) | Err(MetadataError::NoSuchCall) => {}
-            Err(error) => {
-                tracing::debug!(%error, "the size of the disk is reported once it serves")
-            }
+        if let Err(error) = upkeep.note_disks(vec![note]).await {
+            tracing::debug!(%error, "the size of the disk is reported once it serves");
         }
         admitted.push(disk);
     }

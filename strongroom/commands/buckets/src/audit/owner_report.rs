@@ -101,8 +101,7 @@ fn page(client: &S3Client, filter: &AuditFilter, after: Option<&str>) -> Result<
         .filter_map(|(name, value)| Some((name, value?)));
     let page = client.request(&Method::GET, bucket, &query.collect::<Vec<_>>());
     let page = page.with_context(|| format!("asking for the report on {bucket}"))?;
-    serde_json::from_slice(&page)
-        .context("the gateway's answer is no report; does it run an earlier build?")
+    serde_json::from_slice(&page).context("the gateway's answer is no report")
 }
 
 #[cfg(test)]

@@ -210,11 +210,7 @@ impl TrailReader<'_> {
             Purpose::Scan(_) => WantedRecords::After(0),
         };
         let query = self.reading.query(node, wanted, self.found.awaited());
-        match server.search_trail(from, query).await {
-            // Earlier builds have no index.
-            Err(MetadataError::NoSuchCall) if is_member => server.trail(from).await,
-            page => page,
-        }
+        server.search_trail(from, query).await
     }
 }
 

@@ -6,15 +6,12 @@ use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use messages::copies::{CopyHolder, UNKNOWN_COPIES};
 use messages::destruction::DestructionTarget;
-use messages::metadata::MetadataError;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The copies of each target, outside of the buckets that are deleted as well.
 pub(super) struct FoundCopies {
     holders: Vec<(DestructionTarget, BTreeSet<CopyHolder>)>,
-    /// Which other copies there may be.
-    unknown: &'static str,
 }
 
 /// Searches for the copies of these targets.
@@ -22,17 +19,11 @@ pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<F
     cluster.ask(async |servers: &RemoteMetadata| {
         let mut found = FoundCopies {
             holders: Vec::new(),
-            unknown: UNKNOWN_COPIES,
         };
         for target in targets {
-            let mut holders = match holders_of(servers, target).await {
-                Err(MetadataError::NoSuchCall) => {
-                    found.unknown =
-                        "any: the metadata servers are of a build that does not record copies";
-                    BTreeSet::new()
-                }
-                holders => holders.with_context(|| format!("searching for copies of {target}"))?,
-            };
+            let holders = holders_of(servers, target).await;
+            let mut holders =
+                holders.with_context(|| format!("searching for copies of {target}"))?;
             holders.retain(|holder| !targets.iter().any(|other| other.is_bucket(holder.id)));
             // Copies of a record are targets themselves.
             holders.retain(|holder| {
@@ -53,7 +44,7 @@ impl FoundCopies {
         let plans = plans.as_array_mut().into_iter().flatten();
         for (plan, (_, holders)) in plans.zip(&self.holders) {
             plan["copies"] = json!(holders);
-            plan["unknown_copies"] = self.unknown.into();
+            plan["unknown_copies"] = UNKNOWN_COPIES.into();
         }
     }
 
@@ -69,7 +60,7 @@ impl FoundCopies {
                 buckets_text(holders)
             ));
         }
-        lines.push(format!("copies that cannot be known: {}", self.unknown));
+        lines.push(format!("copies that cannot be known: {UNKNOWN_COPIES}"));
         lines.join("\n")
     }
 }

@@ -13,7 +13,6 @@ use host::date::date;
 use host::stdout::write_line;
 use messages::copies::UNKNOWN_COPIES;
 use messages::destruction::{DeletionPlan, DestructionTarget};
-use messages::metadata::MetadataError;
 use messages::records::{ELSEWHERE, RecordState, RecordVersion};
 use messages::{Destructions, MetadataService};
 use serde_json::json;
@@ -49,13 +48,9 @@ async fn places(
     else {
         return Ok(Vec::new());
     };
-    let contents = match servers
+    let contents = servers
         .record_versions(*bucket, key.clone(), versions.clone())
-        .await
-    {
-        Err(MetadataError::NoSuchCall) => Vec::new(),
-        contents => contents?,
-    };
+        .await?;
     let (mut places, mut erased_in) = (Vec::new(), Vec::new());
     if plan.versions > 0 {
         let note = format!(

@@ -10,8 +10,6 @@ use cluster_status::healing::progress_text;
 use host::stdout::write_line;
 use messages::AdminService;
 use messages::admin::{DiskSlots, SlotDistribution, SlotMoveBlocker};
-use messages::healing::Progress;
-use messages::metadata::MetadataError;
 use types::wording::plural;
 
 #[derive(clap::Args)]
@@ -45,12 +43,8 @@ pub fn run(options: Options) -> Result<()> {
         }
         let slots = AdminService::slots(servers).await;
         let slots = slots.context("asking for the slots of the disks")?;
-        let moves = match servers.healing_status().await {
-            // The metadata servers run an older build.
-            Err(MetadataError::NoSuchCall) => Progress::default(),
-            status => status.context("asking for the progress")?.moves,
-        };
-        Ok((slots, moves))
+        let status = servers.healing_status().await;
+        Ok((slots, status.context("asking for the progress")?.moves))
     })?;
     if options.cluster.json {
         let mut shown = serde_json::json!(slots);

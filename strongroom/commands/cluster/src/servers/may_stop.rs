@@ -10,7 +10,6 @@ use client::RemoteMetadata;
 use host::process_end::Exit;
 use host::stdout::write_line;
 use messages::AdminService;
-use messages::metadata::MetadataError;
 use messages::shard_store::{DiskReport, DiskState};
 use messages::stopping::{StopAnswer, StopQuestion};
 use serde_json::json;
@@ -50,9 +49,6 @@ pub(crate) fn run(cluster: &Cluster, asked: &Servers) -> Result<Exit> {
     servers.sort_unstable();
     servers.dedup();
     let answer = ask(cluster, &servers, InMaintenance::Stopped)?;
-    let answer = answer.context(
-        "the metadata servers run an earlier build, which cannot tell; upgrade them first",
-    )?;
     let may_stop = answer.obstacles.is_empty();
     if cluster.json {
         let mut value = json!(answer);
@@ -83,19 +79,13 @@ pub fn insist(
     let began = Instant::now();
     loop {
         let doubt = match ask(cluster, servers, others) {
-            Ok(None) => {
-                eprintln!(
-                    "note: the metadata servers run an earlier build, and cannot tell whether servers may stop"
-                );
-                return Ok(());
-            }
-            Ok(Some(answer)) if answer.obstacles.iter().all(|it| it.unavoidable) => {
+            Ok(answer) if answer.obstacles.iter().all(|it| it.unavoidable) => {
                 if !answer.obstacles.is_empty() {
                     eprintln!("note: {}", named(&harms(servers, &answer)));
                 }
                 return Ok(());
             }
-            Ok(Some(answer)) => harms(servers, &answer),
+            Ok(answer) => harms(servers, &answer),
             Err(error) => format!(
                 "it is not known whether {} may stop: {error:#}",
                 list(servers)
@@ -127,8 +117,7 @@ pub(crate) fn servers_of_rack(cluster: &Cluster, rack: &str) -> Result<Vec<NodeI
     Ok(servers)
 }
 
-/// `None` if the leader runs an earlier build.
-fn ask(cluster: &Cluster, servers: &[NodeId], others: InMaintenance) -> Result<Option<StopAnswer>> {
+fn ask(cluster: &Cluster, servers: &[NodeId], others: InMaintenance) -> Result<StopAnswer> {
     let status = cluster.status()?;
     let disks = |meant: fn(&DiskReport) -> bool| {
         status
@@ -144,14 +133,10 @@ fn ask(cluster: &Cluster, servers: &[NodeId], others: InMaintenance) -> Result<O
         unwritable: disks(|disk| disk.state != DiskState::Serving || disk.full),
         counts_maintenance: others == InMaintenance::Stopped,
     };
-    cluster.ask(
-        async |metadata: &RemoteMetadata| match metadata.may_stop(question).await {
-            Err(MetadataError::NoSuchCall) => Ok(None),
-            answer => answer
-                .map(Some)
-                .context("asking whether the servers may stop"),
-        },
-    )
+    cluster.ask(async |metadata: &RemoteMetadata| {
+        let answer = metadata.may_stop(question).await;
+        answer.context("asking whether the servers may stop")
+    })
 }
 
 fn harms(servers: &[NodeId], answer: &StopAnswer) -> String {

@@ -13,7 +13,6 @@ use host::process_end::Exit;
 use host::stdout::write_line;
 use messages::AdminService;
 use messages::admin::{DiskSlots, ServerInfo, UnreadableObject};
-use messages::metadata::MetadataError;
 use serde_json::json;
 use types::server_names::{SERVER_NAME_RULE, is_server_name};
 use types::{DiskId, LabelCatalogue, NodeId};
@@ -164,13 +163,10 @@ pub fn run(options: Options) -> Result<Exit> {
 
 /// Prints how many access keys a removed gateway knows, and how to replace them.
 fn print_learnt_keys(cluster: &Cluster, node: NodeId) -> Result<()> {
-    let learnt =
-        cluster.ask(async |servers: &RemoteMetadata| {
-            match AdminService::learnt_keys(servers, node).await {
-                Err(MetadataError::NoSuchCall) => Ok(Vec::new()),
-                learnt => learnt.context("asking for the access keys that it knows"),
-            }
-        })?;
+    let learnt = cluster.ask(async |servers: &RemoteMetadata| {
+        let learnt = AdminService::learnt_keys(servers, node).await;
+        learnt.context("asking for the access keys that it knows")
+    })?;
     let keys = match learnt.len() {
         0 => return Ok(()),
         1 => "1 access key that is".to_owned(),

@@ -136,7 +136,7 @@ fn notes(report: &SettingsReport, settings: &[Setting]) -> Vec<String> {
     }
     notes.extend(unconfirmed(report).iter().map(|server| {
         let server = known().shown(*server);
-        format!("{server} does not answer, or runs an earlier build: it may not have the cluster's settings yet")
+        format!("{server} does not answer: it may not have the cluster's settings yet")
     }));
     notes
 }

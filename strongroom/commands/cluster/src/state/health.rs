@@ -9,7 +9,6 @@ use cluster_status::status::{ClusterStatus, disk_state_text};
 use cluster_status::verdict::Verdict;
 use messages::AdminService;
 use messages::admin::MetadataMember;
-use messages::metadata::MetadataError;
 use messages::shard_store::{DiskReport, DiskState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -112,31 +111,25 @@ fn look(
 }
 
 /// The number of slots of each disk that the leader knows. No data depends on a disk without slots, whatever its state
-/// is. `None`: the leader runs an earlier build, so every disk counts.
-pub struct DisksWithSlots(Option<BTreeMap<DiskId, u64>>);
+/// is.
+pub struct DisksWithSlots(BTreeMap<DiskId, u64>);
 
 impl DisksWithSlots {
     pub fn ask(cluster: &Cluster) -> Result<Self> {
-        cluster.ask(
-            async |servers: &RemoteMetadata| match servers.slots().await {
-                Err(MetadataError::NoSuchCall) => Ok(Self(None)),
-                slots => {
-                    let disks = slots.context("asking for the slots of the disks")?.disks;
-                    let slots = disks.iter().map(|it| (it.disk, it.slots));
-                    Ok(Self(Some(slots.collect())))
-                }
-            },
-        )
+        cluster.ask(async |servers: &RemoteMetadata| {
+            let slots = servers.slots().await;
+            let disks = slots.context("asking for the slots of the disks")?.disks;
+            Ok(Self(disks.iter().map(|it| (it.disk, it.slots)).collect()))
+        })
     }
 
     pub fn includes(&self, disk: DiskId) -> bool {
-        let has_slots = |slots: &BTreeMap<_, u64>| slots.get(&disk).is_some_and(|&it| it > 0);
-        self.0.as_ref().is_none_or(has_slots)
+        self.0.get(&disk).is_some_and(|&slots| slots > 0)
     }
 
     /// Gateways list a removed disk until they fetch the next table.
     fn is_removed(&self, disk: DiskId) -> bool {
-        self.0.as_ref().is_some_and(|it| !it.contains_key(&disk))
+        !self.0.contains_key(&disk)
     }
 }
 
@@ -228,16 +221,11 @@ mod tests {
         lose(&mut status, 0, "it is empty", 0);
         let disk = status.disks[0].disk;
         let others = status.disks[1..].iter().map(|it| (it.disk, 1)).collect();
+        assert_eq!(doubt_of_status(&status, &DisksWithSlots(others)), None);
         assert_eq!(
-            doubt_of_status(&status, &DisksWithSlots(Some(others))),
-            None
+            doubt_of_status(&status, &DisksWithSlots([(disk, 1)].into())).unwrap(),
+            "disk1 is absent: it is empty"
         );
-        for used in [Some([(disk, 1)].into()), None] {
-            assert_eq!(
-                doubt_of_status(&status, &DisksWithSlots(used)).unwrap(),
-                "disk1 is absent: it is empty"
-            );
-        }
     }
 
     /// The disks of a silent server are waited for, although they have no slots, until they are removed.
@@ -250,7 +238,7 @@ mod tests {
         }
         let doubt = |known: &[DiskReport]| {
             let slots = known.iter().map(|it| (it.disk, 0)).collect();
-            doubt_of_status(&status, &DisksWithSlots(Some(slots)))
+            doubt_of_status(&status, &DisksWithSlots(slots))
         };
         assert_eq!(
             doubt(&status.disks).unwrap(),

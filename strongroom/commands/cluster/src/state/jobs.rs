@@ -1,6 +1,6 @@
 //! `strongroom jobs`: what the servers do in the background, what that waits for, and what fails.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use cli::attention_if;
 use cli::client::cluster::Cluster;
 use cli::client::server_names::{ServerArg, named};
@@ -11,7 +11,6 @@ use host::stdout::write_line;
 use messages::JobList;
 use messages::healing::Seconds;
 use messages::jobs::{JobRecord, JobState, ServerJobs};
-use messages::metadata::MetadataError;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,15 +31,9 @@ pub struct Options {
 
 /// Prints the jobs, those that need an operator first.
 pub fn run(Options { node, cluster }: &Options) -> Result<()> {
-    let mut servers =
-        cluster.ask(
-            async |metadata: &RemoteMetadata| match metadata.jobs().await {
-                Err(MetadataError::NoSuchCall) => {
-                    bail!("the metadata leader runs an earlier build, which lists no jobs")
-                }
-                listed => listed.context("asking for the jobs"),
-            },
-        )?;
+    let mut servers = cluster.ask(async |metadata: &RemoteMetadata| {
+        metadata.jobs().await.context("asking for the jobs")
+    })?;
     if let Some(node) = node {
         let chosen = node.resolve_all(cluster)?;
         servers.retain(|it| chosen.contains(&it.server));
@@ -98,7 +91,7 @@ fn overview(servers: &[ServerJobs]) -> String {
     let unknown = servers.iter().filter(|it| it.jobs.is_none());
     let unknown = unknown.map(|it| {
         named(&format!(
-            "\nthe jobs of {} are not known: it does not answer, or runs an earlier build",
+            "\nthe jobs of {} are not known: it does not answer",
             it.server
         ))
     });
@@ -168,7 +161,7 @@ mod tests {
                 "job on state for",
                 r"repairs server70 failing 40 s no\u{1b}room",
                 "repairs server1, server2 and 96 more idle",
-                "the jobs of server9 are not known: it does not answer, or runs an earlier build",
+                "the jobs of server9 are not known: it does not answer",
             ]
         );
     }

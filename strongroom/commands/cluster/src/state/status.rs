@@ -49,7 +49,6 @@ fn add_withheld_events(gateways: Vec<AdminApi>, known: &mut Vec<WithheldAt>) {
     let deadline = Instant::now() + OTHERS_TIMEOUT;
     while let Ok(answer) = answers.recv_timeout(deadline.saturating_duration_since(Instant::now()))
     {
-        // Earlier builds lack this route, and withhold nothing.
         known.extend(answer.unwrap_or_default());
     }
     let place = |withheld: &WithheldAt| (withheld.gateway, withheld.events.target.clone());

@@ -285,12 +285,7 @@ fn metadata_settings(
     keys: &ServerKeys,
 ) -> Result<MetadataArgs> {
     let mut own = MetadataArgs::from_settings(keys.settings);
-    let shared = match keys.shared_settings.is_empty() {
-        true => Err(anyhow::anyhow!(
-            "the leader runs an earlier build, which does not tell them"
-        )),
-        false => SharedSettings::parse(&keys.shared_settings),
-    };
+    let shared = SharedSettings::parse(&keys.shared_settings);
     match (shared, options.copy_settings) {
         (Ok(shared), true) => own = shared.install(home)?.or(own),
         (Ok(SharedSettings { keys, .. }), false) => {
