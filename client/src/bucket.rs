@@ -172,7 +172,7 @@ impl Client {
     /// Stores a setting of a bucket, or removes it. The arguments are as in [`SetBucketSetting`].
     ///
     /// # Errors
-    /// When the bucket does not exist, or the cluster has not reached the feature level for settings.
+    /// When the bucket does not exist, or the metadata service does not answer.
     pub async fn set_bucket_setting(
         &self,
         bucket: &Bucket,

@@ -55,7 +55,7 @@ pub(crate) struct ClientContext {
     pub(crate) named_keys: NamedKeyCache,
     pub(crate) read_cache: ReadCache,
     /// The highest feature level that the metadata service has reported.
-    pub(crate) feature_level: AtomicU32,
+    feature_level: AtomicU32,
     lookup_turns: FairTurns,
     command_turns: FairTurns,
     coders: RwLock<HashMap<Profile, Arc<ErasureCoder>>>,

@@ -10,7 +10,7 @@ use types::{BucketId, ObjectKey};
 
 impl Client {
     /// Makes a version of a data set: a read-only bucket with everything that `bucket` shows now, or with the keys that
-    /// begin with `prefix`. Below feature level 8 it gets no random identity, and `description` must be `None`.
+    /// begin with `prefix`.
     ///
     /// # Errors
     /// `Exists` if there is such a version. Also when the bucket does not exist or has too many versions.
@@ -21,8 +21,6 @@ impl Client {
         prefix: Option<&ObjectKey>,
         description: Option<&DatasetDescription>,
     ) -> Result<Dataset, BucketError> {
-        let level = DatasetDescription::FEATURE_LEVEL;
-        let is_described = description.is_some() || self.has_feature_level(level).await?;
         let identity = DatasetIdentity(*self.context.random_version().as_bytes());
         let metadata = &self.context.metadata;
         let send = |request| {
@@ -33,10 +31,7 @@ impl Client {
                 prefix: prefix.cloned(),
             };
             let description = description.cloned().unwrap_or_default();
-            match is_described {
-                true => metadata.name_described_dataset(name, identity, description),
-                false => metadata.name_dataset(name),
-            }
+            metadata.name_described_dataset(name, identity, description)
         };
         Ok(self.context.execute(send).await?)
     }
@@ -49,12 +44,6 @@ impl Client {
         &self,
         version: &Bucket,
     ) -> Result<DatasetDescription, BucketError> {
-        if !self
-            .has_feature_level(DatasetDescription::FEATURE_LEVEL)
-            .await?
-        {
-            return Ok(DatasetDescription::default());
-        }
         let metadata = &self.context.metadata;
         Ok(metadata
             .call(|| metadata.dataset_description(version.id))

@@ -257,7 +257,7 @@ impl Client {
         Ok(self.context.metadata.call(ask).await?)
     }
 
-    /// One page of a listing with digests. Needs feature level 8.
+    /// One page of a listing with digests.
     ///
     /// # Errors
     /// As [`Self::list`].

@@ -12,7 +12,7 @@ impl Client {
     /// Creates a bucket with an object lock. It keeps versions from the start.
     ///
     /// # Errors
-    /// When the name is taken, or the cluster has not reached the feature level for object locks.
+    /// When the name is taken.
     pub async fn create_locked_bucket(&self, new: NewBucket) -> Result<Bucket, BucketError> {
         let metadata = &self.context.metadata;
         let send = |request| metadata.create_locked_bucket(new.clone().into_request(request));
@@ -22,7 +22,7 @@ impl Client {
     /// Gives a bucket an object lock, or changes its default retention.
     ///
     /// # Errors
-    /// When the bucket does not keep versions, or the cluster has not reached the feature level for object locks.
+    /// When the bucket does not keep versions.
     pub async fn set_bucket_lock(
         &self,
         bucket: &Bucket,

@@ -144,13 +144,7 @@ async fn try_metadata(
     let profiles = context
         .metadata
         .call(|| context.metadata.class_profiles())
-        .await;
-    let profiles = match profiles {
-        Err(MetadataError::LevelTooLow(_)) => {
-            Vec::from_iter(table.groups.first().map(|group| group.profile))
-        }
-        profiles => profiles?,
-    };
+        .await?;
     Ok((table, profiles))
 }
 

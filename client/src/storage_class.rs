@@ -11,25 +11,20 @@ impl Client {
     /// is for the right disks, and otherwise with the cluster's profile for those.
     ///
     /// # Errors
-    /// `NoDisks`; the feature level allows no storage classes; the metadata service does not answer.
+    /// `NoDisks`, or the metadata service does not answer.
     pub async fn placed<'b>(
         &self,
         bucket: &'b Bucket,
         class: StorageClass,
     ) -> Result<Cow<'b, Bucket>, PutError> {
-        if class == StorageClass::Standard {
+        let disks = class.disks(bucket.profile.class());
+        if disks == bucket.profile.class() {
             return Ok(Cow::Borrowed(bucket));
         }
-        let disks = class.disks(bucket.profile.class());
-        // Also for the bucket's own disks, since the answer proves the feature level.
         let profile = Box::pin(self.context.groups.profile_of_class(disks)).await?;
-        let profile = profile.ok_or(PutError::NoDisks(disks))?;
-        Ok(match disks == bucket.profile.class() {
-            true => Cow::Borrowed(bucket),
-            false => Cow::Owned(Bucket {
-                profile,
-                ..bucket.clone()
-            }),
-        })
+        Ok(Cow::Owned(Bucket {
+            profile: profile.ok_or(PutError::NoDisks(disks))?,
+            ..bucket.clone()
+        }))
     }
 }

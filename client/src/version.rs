@@ -24,7 +24,7 @@ impl Client {
     /// Sets whether a bucket keeps versions: `Enabled` or `Suspended`. It never becomes unversioned again.
     ///
     /// # Errors
-    /// When the bucket does not exist, or the cluster has not reached the feature level for versions.
+    /// When the bucket does not exist, or the metadata service does not answer.
     pub async fn set_versioning(
         &self,
         bucket: &Bucket,

@@ -385,8 +385,7 @@ service! {
         /// voter.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn add_member(node: NodeId) -> AddMemberProgress;
-        /// Makes a joined server a member that only answers reads, for good. To be called until it has caught up. Needs
-        /// feature level 8.
+        /// Makes a joined server a member that only answers reads, for good. To be called until it has caught up.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn add_reader(node: NodeId) -> AddMemberProgress;
         /// Removes a server from the metadata servers. If it leads, it first transfers leadership; then the call has to
@@ -419,7 +418,7 @@ service! {
         /// Says in which rack a server stands. `None`: it is not known.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn set_rack(node: NodeId, rack: Option<String>) -> ();
-        /// Records where a server is now. Below level 10, only the members of the log can move.
+        /// Records where a server is now.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn set_address(node: NodeId, address: types::HostAddress) -> ();
         /// Gives a server a name, or removes its name.

@@ -62,7 +62,7 @@ pub struct ClusterView {
     /// The version of the answer at [`CERTIFICATES_PATH`]. 0: every genuine certificate is admitted.
     #[serde(default, skip_serializing_if = "codec::is_default")]
     pub certificates: u64,
-    /// `None`: reads are not spread over this server. So it is below feature level 8.
+    /// `None`: reads are not spread over this server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<ReadOffer>,
 }

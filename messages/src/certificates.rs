@@ -40,7 +40,7 @@ pub enum CertificateRole {
     Joiner,
     /// A metadata server.
     Metadata,
-    /// An auditor, who may read and verify the audit trails. Needs feature level 8.
+    /// An auditor, who may read and verify the audit trails.
     Auditor,
 }
 

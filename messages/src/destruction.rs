@@ -354,7 +354,7 @@ service! {
         /// Asks for a destruction as one of two operators. The targets are sorted.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn destroy(reason: String, after_ms: u64, targets: Vec<DestructionTarget>) -> DestructionRequest;
-        /// Sends the next page of a list. The first page replaces any other list. Needs feature level 10.
+        /// Sends the next page of a list. The first page replaces any other list.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]
         fn add_to_list(before: ListSummary, entries: Vec<ListEntry>) -> ();
         /// Asks for the destruction of the list that was just sent, as one of two operators.

@@ -67,6 +67,7 @@ pub enum HealingState {
     },
     /// `heal_after_seconds` is `never`.
     TurnedOff,
+    /// No server sends it any more.
     LevelTooLow,
     Paused,
     Maintenance(Maintenance),
@@ -218,9 +219,7 @@ impl fmt::Display for HealingState {
                 write!(f, "healing starts in {}", Seconds(*seconds_left))
             }
             Self::TurnedOff => f.write_str("healing is off: heal_after_seconds is never"),
-            Self::LevelTooLow => f.write_str(
-                "healing waits for feature level 8: upgrade all servers, then run `strongroom metadata raise`",
-            ),
+            Self::LevelTooLow => f.write_str("healing waits for a higher feature level"),
             Self::Paused => f.write_str("healing waits: it is paused until `strongroom repair resume`"),
             Self::Maintenance(Maintenance { scope, seconds_left }) => write!(
                 f,

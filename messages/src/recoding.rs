@@ -19,8 +19,6 @@ use types::name::BucketName;
 use types::profile::{Cut, DiskClass, Profile};
 use types::size::ByteCount;
 
-/// Below this feature level, gateways ask for no tasks: a server might not know the call.
-pub const FEATURE_LEVEL: u32 = 8;
 /// The most blobs that one gateway recodes at a time.
 pub const MAX_RECODE_TASKS: usize = 32;
 /// The most failures and backups that a status lists.

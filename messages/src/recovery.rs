@@ -176,7 +176,7 @@ pub struct RecoveryStatus {
     /// The bucket with the most data set versions and how many more it can get, if that is few.
     #[serde(default, skip_serializing_if = "is_default")]
     pub versions_left: Option<(types::BucketId, u32)>,
-    /// The copy on the data disks. `None` below the feature level for it.
+    /// The copy on the data disks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub disk_copy: Option<DiskCopyStatus>,
     /// The cluster has no recovery key, and is not one of `strongroom dev`.

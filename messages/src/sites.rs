@@ -174,7 +174,7 @@ pub struct OutstandingExports {
 }
 
 service! {
-    /// Introduces other sites, and approves what leaves for them and what comes from other stores. All calls need feature level 8.
+    /// Introduces other sites, and approves what leaves for them and what comes from other stores.
     pub trait Sites at "/members/sites/" in site_calls {
         /// This cluster's id and site key. The first call makes the key.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]

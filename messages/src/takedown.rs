@@ -11,8 +11,6 @@ use types::codec::{self, is_default};
 use types::id::BucketId;
 use types::name::{BucketName, ObjectKey};
 
-/// The feature level that lists need.
-pub const LIST_LEVEL: u32 = 10;
 /// Of the encoded entries. The receipt repeats them, and has to fit into one response.
 pub const MAX_LIST_BYTES: u64 = 28 << 20;
 /// Most entries of one call or command.

@@ -225,14 +225,6 @@ pub enum ChecksumAlgorithm {
     XxHash128,
 }
 
-impl ChecksumAlgorithm {
-    /// Whether builds that know only feature level 6 and lower cannot read it.
-    pub fn is_later(self) -> bool {
-        use ChecksumAlgorithm::{Md5, Sha512, XxHash3, XxHash64, XxHash128};
-        matches!(self, Sha512 | Md5 | XxHash64 | XxHash3 | XxHash128)
-    }
-}
-
 /// A checksum reveals something about its bytes, so it is never printed.
 impl fmt::Debug for Checksum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -69,7 +69,6 @@ pub enum Cut {
 }
 
 impl Cut {
-    pub const FEATURE_LEVEL: u32 = 10;
     /// An even cut uses a further data shard for each so many bytes. Each shard costs a header and a part of a page.
     pub const EVEN_SHARD_BYTES: u64 = 16 * KIB;
     /// A longer blob would save little. A shorter one is a single chunk under every profile.

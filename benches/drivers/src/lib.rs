@@ -64,7 +64,7 @@ pub enum Bench {
     },
     /// Measure the metadata service with 10 million names: size, memory, start, LIST, lookups, commits, snapshots
     Metadata {
-        /// Options of `benches/src/metadata`: --engine, --cache-mib, --level, --names, --rounds, --json, --folder, --keep, and which measurements
+        /// Options of `benches/src/metadata`: --engine, --cache-mib, --names, --rounds, --json, --folder, --keep, and which measurements
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },

@@ -234,9 +234,7 @@ async fn open(folder: &Path) -> Result<AuditTrail> {
         disk::open(folder, disk::EngineChoice::Auto)?,
         StorageKey::new([3; 32]),
     );
-    let trail = AuditTrail::open(disk, seal::provider::default(), key, FILE).await?;
-    trail.use_compact_files();
-    Ok(trail)
+    Ok(AuditTrail::open(disk, seal::provider::default(), key, FILE).await?)
 }
 
 /// One of a billion samples, in folders of ten thousand.

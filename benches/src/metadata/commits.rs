@@ -39,7 +39,7 @@ pub(crate) fn measure(options: &Options, report: &mut Report) -> Result<()> {
     runtime()?.block_on(async {
         let disk = Slow::new(SYNC);
         let running = Running::start(&folder, disk.clone(), options.rows).await?;
-        running.begin(options.level).await?;
+        running.begin().await?;
         let commits = Commits::new(&running, "new").await?;
         for writers in WRITERS {
             let (mut shared, mut rates, mut p50, mut cpu) = (vec![], vec![], vec![], vec![]);

@@ -77,7 +77,6 @@ struct Versions {
 
 impl Versions {
     async fn start(running: Running) -> Result<Self> {
-        running.server.core.raise_level().await?;
         let session = running.server.open_session(GATEWAY).await?.id;
         let mut versions = Self {
             bucket: running.bucket().await?,

@@ -74,7 +74,6 @@ impl Filler {
         let bucket = BUCKETS.get(rows, &id)?.context("its row")?;
         let kek = KEKS.get(rows, &(id, 1))?.context("its key")?;
         let keys = Keyring::new(seal::provider::default(), secrets().rings);
-        keys.note_level(metadata::feature_level::of_namespace(rows)?);
         let key = keys.unseal(id, 1, &kek.wrapped)?;
         let groups = GROUPS.scan(rows, &[]);
         let groups = groups.map(|row| row.map(|(_, group)| group.id));

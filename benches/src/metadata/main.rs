@@ -1,7 +1,7 @@
 //! The metadata service with many names.
 //!
 //! ```text
-//! cargo xtask bench metadata [--engine sled|lsm] [--cache-mib N] [--level N] [--names N] [--rounds N]
+//! cargo xtask bench metadata [--engine sled|lsm] [--cache-mib N] [--names N] [--rounds N]
 //!                            [--largest-only] [--compare sled,lsm] [--json FILE] [--folder DIR] [--keep] [QUESTION…]
 //!
 //! world.rs      a single metadata server in a folder
@@ -71,8 +71,6 @@ pub(crate) struct Options {
     /// The engines that `engines` compares.
     compared: Vec<String>,
     rows: RowCacheConfig,
-    /// The cluster's feature level.
-    level: u32,
     rounds: usize,
     json: Option<PathBuf>,
     /// Keep the stores for the next run.
@@ -153,7 +151,6 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
             engine: RowEngine::default(),
             cache: ByteCount::new(1024 * MIB),
         },
-        level: metadata::feature_level::KNOWN,
         rounds: 5,
         json: None,
         keep: false,
@@ -165,7 +162,6 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
             "--folder" => options.folder = value()?.into(),
             "--engine" => options.rows.engine = value()?.parse()?,
             "--cache-mib" => options.rows.cache = ByteCount::new(value()?.parse::<u64>()? * MIB),
-            "--level" => options.level = value()?.parse()?,
             "--names" => options.names = value()?.parse()?,
             "--largest-only" => options.largest_only = true,
             "--compare" => options.compared = value()?.split(',').map(str::to_owned).collect(),
@@ -178,7 +174,7 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
             other => {
                 let names: Vec<&str> = QUESTIONS.iter().map(|(name, _)| *name).collect();
                 bail!(
-                    "{other:?} is not known; usage: [--engine sled|lsm] [--cache-mib N] [--level N] [--folder DIR] [--names N] [--largest-only] [--compare sled,lsm] [--rounds N] [--json FILE] [--keep] [{}]",
+                    "{other:?} is not known; usage: [--engine sled|lsm] [--cache-mib N] [--folder DIR] [--names N] [--largest-only] [--compare sled,lsm] [--rounds N] [--json FILE] [--keep] [{}]",
                     names.join(" | ")
                 );
             }
@@ -189,7 +185,7 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
     }
     // Stores that were filled in another way are not used again.
     let RowCacheConfig { engine, cache } = options.rows;
-    let (mib, level) = (cache.get() / MIB, options.level);
+    let (mib, level) = (cache.get() / MIB, metadata::feature_level::KNOWN);
     options
         .folder
         .push(format!("{engine}-{mib}-mib-level-{level}"));

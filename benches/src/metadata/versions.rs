@@ -104,7 +104,6 @@ fn filled(options: &Options, versions: u64) -> Result<PathBuf> {
 }
 
 async fn keep_versions(running: &Running) -> Result<()> {
-    running.server.core.raise_level().await?;
     let request = RequestId {
         session: running.server.open_session(GATEWAY).await?.id,
         sequence: 1,

@@ -7,11 +7,11 @@ use anyhow::{Context, Result, ensure};
 use bench_report::print;
 use disk::{DiskIo, EngineChoice};
 use messages::MetadataService;
-use messages::metadata::{Bucket, CreateBucket, Lookup, LookupRange, WallTime};
-use metadata::command::RaiseLevel;
+use messages::metadata::{Bucket, CreateBucket, Lookup, LookupRange};
+use metadata::feature_level::KNOWN;
 use metadata::raft::{Network, NodeConfig, RaftNode};
 use metadata::store::RowCacheConfig;
-use metadata::{Keyring, MetadataServer, OpenOutcome, Proposal, ServerConfig, Store};
+use metadata::{Keyring, MetadataServer, OpenOutcome, ServerConfig, Store};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -106,11 +106,6 @@ impl Running {
         config: NodeConfig,
         service: ServerConfig,
     ) -> Result<Self> {
-        // `begin` chooses the level.
-        let service = ServerConfig {
-            first_level: 1,
-            ..service
-        };
         let began = Instant::now();
         let (store, found) = Store::open_with(&rows, &rows_of(folder))?;
         let opened = began.elapsed();
@@ -140,10 +135,9 @@ impl Running {
     }
 
     /// Raises the feature level, adds disks, creates groups, and creates the bucket.
-    pub(crate) async fn begin(&self, level: u32) -> Result<()> {
+    pub(crate) async fn begin(&self) -> Result<()> {
         let server = &self.server;
-        let (wall, command) = (WallTime(0), metadata::Command::Raise(RaiseLevel { level }));
-        self.node.propose(Proposal { wall, command }).await?;
+        server.core.raise_level_to(KNOWN).await?;
         server.reclaimer.begin_usage().await?;
         let node = server.fleet.admit_node().await?;
         for _ in 0..6 {
@@ -263,7 +257,7 @@ pub(crate) fn fill(
     clean(folder)?;
     let runtime = runtime()?;
     let running = runtime.block_on(Running::start_as_usual(folder, options.rows))?;
-    runtime.block_on(running.begin(options.level))?;
+    runtime.block_on(running.begin())?;
     let names = runtime.block_on(prepare(&running))?;
     let mut filler = Filler::through_log(&running.node, runtime.handle())?.over(names);
     let (timed, cpu) = (TIMED_NAMES.min(commits / 10), cpu_of("self"));

@@ -20,12 +20,12 @@ use crate::{Client, background};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use messages::metadata::MetadataError;
-use messages::recoding::{FEATURE_LEVEL, RecodeFailure, RecodeOrders, RecodeRequest, RecodeTask};
+use messages::recoding::{RecodeFailure, RecodeOrders, RecodeRequest, RecodeTask};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 use types::background::essential;
 use types::id::{BlobId, TenantId};
 
@@ -35,9 +35,8 @@ const MAX_TASKS: usize = 8;
 const MEMORY_PART: usize = 4;
 /// Its weight beside a tenant of weight 1, while memory, disks or links are short.
 const WEIGHT: f64 = 0.125;
-/// Before the next request, after one that failed, and while the cluster cannot recode.
+/// Before the next request, after one that failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(20);
 
 impl Client {
     /// Lets this gateway take part in recoding, until the shutdown.
@@ -53,13 +52,6 @@ impl Client {
 }
 
 async fn run(context: Arc<ClientContext>) {
-    loop {
-        match context.has_feature_level(FEATURE_LEVEL).await {
-            Ok(true) => break,
-            Ok(false) => sleep(UNSUPPORTED_PAUSE).await,
-            Err(_) => sleep(FAILURE_PAUSE).await,
-        }
-    }
     let allowed_kib = context.budget.total().as_usize() / MEMORY_PART / 1024;
     let memory = Arc::new(Semaphore::new(allowed_kib));
     let (mut working, mut failed) = (Vec::new(), Vec::new());

@@ -16,14 +16,10 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-use tokio::time::Instant;
 use types::BucketName;
 
 /// Names that are remembered. Any one of them makes room for a further name.
 const MAX_NAMES: usize = 4096;
-/// While the feature level is too low for fences, it is asked for at most this often.
-const LEVEL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The buckets with one name as they were before a request began, and what that request has learnt about them.
 #[derive(Debug)]
@@ -45,7 +41,6 @@ pub struct KnownBucket<'b> {
 #[derive(Default)]
 pub(crate) struct BucketMemory {
     names: Mutex<HashMap<BucketName, Arc<NamedBuckets>>>,
-    level_asked: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug)]
@@ -56,15 +51,11 @@ struct NamedBuckets {
 }
 
 impl Client {
-    /// What [`Self::buckets_named`] returned last. `None`: there was no such bucket, it was not asked, or the cluster may
-    /// have metadata servers that ignore fences.
-    pub async fn recall_buckets(&self, name: &BucketName) -> Option<RecalledBuckets> {
+    /// What [`Self::buckets_named`] returned last. `None`: there was no such bucket, or it was not asked.
+    pub fn recall_buckets(&self, name: &BucketName) -> Option<RecalledBuckets> {
         let memory = &self.context.bucket_memory;
         let named = Arc::clone(memory.names.lock().get(name)?);
-        let level = BucketFence::FEATURE_LEVEL;
-        let has_level = self.context.feature_level.load(Ordering::Relaxed) >= level
-            || memory.is_level_due() && Box::pin(self.has_feature_level(level)).await == Ok(true);
-        has_level.then(|| RecalledBuckets {
+        Some(RecalledBuckets {
             named,
             is_confirmed: AtomicBool::new(false),
             is_unanswered: AtomicBool::new(false),
@@ -180,15 +171,5 @@ impl BucketMemory {
             fence: BucketFence::around(buckets),
         };
         names.insert(name.clone(), Arc::new(named));
-    }
-
-    /// Whether the caller is the one to ask for the feature level now.
-    fn is_level_due(&self) -> bool {
-        let mut asked = self.level_asked.lock();
-        let is_due = asked.is_none_or(|at| at.elapsed() >= LEVEL_INTERVAL);
-        if is_due {
-            *asked = Some(Instant::now());
-        }
-        is_due
     }
 }

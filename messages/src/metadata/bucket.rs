@@ -180,11 +180,6 @@ pub struct SetBucketSetting {
     pub with: Option<(BucketSetting, Option<String>)>,
 }
 
-impl SetBucketSetting {
-    /// The feature level from which every server heeds `if_policy` and `with`.
-    pub const CONDITION_LEVEL: u32 = 10;
-}
-
 /// Documents may be classified, so they are never printed.
 impl fmt::Debug for SetBucketSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

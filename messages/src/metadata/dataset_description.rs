@@ -38,9 +38,6 @@ pub struct ParentDataset {
 }
 
 impl DatasetDescription {
-    /// From this feature level on, versions have descriptions and random identities.
-    pub const FEATURE_LEVEL: u32 = 8;
-
     /// # Errors
     /// A part is too long. The text says which.
     pub fn check_lengths(&self) -> Result<(), String> {

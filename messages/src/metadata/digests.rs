@@ -24,8 +24,3 @@ pub struct ObjectDigests {
     #[serde(with = "serde_bytes")]
     pub tags: [u8; 16],
 }
-
-impl DigestPage {
-    /// From this feature level on, objects keep what their uploaders declare, and can be listed with it.
-    pub const FEATURE_LEVEL: u32 = 8;
-}

@@ -8,8 +8,6 @@ use types::encryption::NamedKeyUse;
 use types::id::VersionId;
 use types::name::ObjectKey;
 
-/// From this feature level on, erasures name exact object versions, and mirrors guard what they have.
-pub const EXACT_ERASURE_LEVEL: u32 = 9;
 /// The name of the file of zeros that takes the place of an erased member. WebDataset skips it.
 pub const FILLER_NAME: &str = "__erased__";
 
@@ -64,7 +62,7 @@ impl fmt::Debug for RecordIdentity {
     }
 }
 
-/// What a site has erased, by its key alone. Sites below feature level 9 understand nothing else.
+/// What a site has erased, by its key alone. Transfers from below feature level 9 have nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasedRecord {
     pub key: ObjectKey,
@@ -88,7 +86,7 @@ pub struct PendingRewrite {
     /// It was written without the member, and is read once more to prove that.
     #[serde(default, skip_serializing_if = "types::codec::is_default")]
     pub is_rewritten: bool,
-    /// From feature level 10 on: the number of the destruction, and the member's place there.
+    /// The number of the destruction, and the member's place there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<(u64, u32)>,
 }

@@ -9,8 +9,6 @@ use types::sha256::LengthPrefixedHasher;
 /// The buckets with one name, as a gateway has seen them. A lookup or a commit with a fence is refused with
 /// [`BucketChanged`](super::MetadataError::BucketChanged) unless the buckets with the name of its bucket are still the
 /// same. It covers all of them, because a new bucket at another label may be the one that the caller means.
-///
-/// Servers of earlier builds would ignore it, so it is sent only from [`Self::FEATURE_LEVEL`] on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketFence {
     #[serde(with = "serde_bytes")]
@@ -22,8 +20,6 @@ pub struct BucketFence {
 }
 
 impl BucketFence {
-    pub const FEATURE_LEVEL: u32 = 8;
-
     /// The fence for an answer of [`buckets_named`](super::MetadataService::buckets_named).
     pub fn around(named: &[Bucket]) -> Self {
         Self {

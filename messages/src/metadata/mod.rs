@@ -54,8 +54,8 @@ pub use dataset_description::{
 };
 pub use digests::{DigestPage, ObjectDigests};
 pub use erasure::{
-    Arrival, EXACT_ERASURE_LEVEL, ErasedRecord, ErasureObstacle, FILLER_NAME, KeyHistory,
-    PendingRewrite, RecordIdentity, ShardVerdict,
+    Arrival, ErasedRecord, ErasureObstacle, FILLER_NAME, KeyHistory, PendingRewrite,
+    RecordIdentity, ShardVerdict,
 };
 pub use error::{ExceededQuota, MetadataError};
 pub use fence::BucketFence;
@@ -81,7 +81,7 @@ pub use transfer::{
     AUTOMATIC_VERSIONS, BucketTransfers, Export, ExportRecord, ExportSource, Import, LeftOutObject,
     LeftOutReason, LeftOutSummary, MAX_HEADER_BYTES, MirrorChange, MirrorStage, MirrorStatus,
     MirrorWork, PackPlace, ReplicationLag, ReplicationRound, SenderState, SignedLine,
-    TRANSFER_LEVEL, TransferContents, TransferHeader, TransferReceipt, WantedExport,
+    TransferContents, TransferHeader, TransferReceipt, WantedExport,
 };
 pub use types::WallTime;
 pub use types::attributes::Erasure;
@@ -178,7 +178,7 @@ service! {
         /// Lists a bucket. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
         fn list(request: ListObjects) -> ListPage;
-        /// Lists a bucket with the digests of its objects. Linearizable. Needs feature level 8.
+        /// Lists a bucket with the digests of its objects. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
         fn list_digests(request: ListObjects) -> DigestPage;
 
@@ -303,11 +303,11 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: write(bucket))]
         fn release_bucket(bucket: BucketId) -> ();
 
-        /// Makes a version of a data set.
+        /// Makes a version of a data set. Gateways do not ask for it any more.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
                scope: own_request(request.request), write(request.bucket))]
         fn name_dataset(request: NameDataset) -> Dataset;
-        /// The same with an identity and a description. Needs feature level 8.
+        /// The same with an identity and a description.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
                scope: own_request(request.request), write(request.bucket))]
         fn name_described_dataset(request: NameDataset, identity: DatasetIdentity, description: DatasetDescription) -> Dataset;
@@ -339,7 +339,7 @@ service! {
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(dataset))]
         fn signed_list(dataset: BucketId, after: Option<String>) -> String;
 
-        /// What differs between two data set versions. Linearizable. Needs feature level 8, like the next twelve.
+        /// What differs between two data set versions. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(request.bucket))]
         fn list_changes(request: ListChanges) -> ChangePage;
 
@@ -387,7 +387,7 @@ service! {
         #[call(Idempotent, by: Metadata | Gateway, audit: BucketCommand("makes the bucket a mirror"), scope: read(bucket))]
         fn demote_bucket(bucket: BucketId) -> ();
 
-        /// Rises whenever a record is erased from a bucket's data set versions. `None` below feature level 10. Linearizable.
+        /// Rises whenever a record is erased from a bucket's data set versions. Never `None`. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Routine, scope: read(bucket))]
         fn erasure_count(bucket: BucketId) -> Option<u64>;
 
@@ -401,12 +401,11 @@ service! {
         fn preview_takedown(bucket: BucketId, label: Label, requests: Vec<ListableBucket>, step: ResolveStep)
             -> ResolvedPage;
 
-        /// What gateways of feature level 8 ask in place of `next_rewrite`. They miss members, so it is refused.
+        /// Always refused: `next_rewrite` has replaced it.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
         fn pending_rewrite(bucket: BucketId, key: ObjectKey, clean: Option<VersionId>) -> Option<PendingRewrite>;
 
-        /// The next version of a shard that a destruction waits for, after the verdict on the last one. Needs feature
-        /// level 9, like the next five.
+        /// The next version of a shard that a destruction waits for, after the verdict on the last one.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
         fn next_rewrite(bucket: BucketId, key: ObjectKey, last: Option<ShardVerdict>) -> Option<PendingRewrite>;
 
@@ -453,8 +452,7 @@ service! {
                scope: own_session(recoded.session), instead commit_covered_recoded)]
         fn commit_recoded(recoded: RecodedBlob) -> ();
 
-        /// The profile of new data on each class of disks that has groups, flash first. `LevelTooLow` while objects
-        /// cannot have storage classes.
+        /// The profile of new data on each class of disks that has groups, flash first.
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: none)]
         fn class_profiles() -> Vec<types::Profile>;
 

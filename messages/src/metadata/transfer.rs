@@ -23,8 +23,6 @@ use types::name::ObjectKey;
 use types::secret::OutsideKey;
 use types::size::ByteCount;
 
-/// From this feature level on there are sites, transfers, the index of changes, and erasures.
-pub const TRANSFER_LEVEL: u32 = 8;
 /// Versions that the cluster names by itself have numbers above this.
 pub const AUTOMATIC_VERSIONS: u32 = 4_000_000_000;
 /// The longest header, with its signature.
@@ -44,7 +42,7 @@ pub enum WantedExport {
         #[serde(default, skip_serializing_if = "types::codec::is_default")]
         round: ReplicationRound,
     },
-    /// The open transfer with this number, whose header says what it has left out so far. Needs feature level 9.
+    /// The open transfer with this number, whose header says what it has left out so far.
     Open(u64),
 }
 
@@ -170,7 +168,7 @@ pub struct TransferContents {
     pub description: DatasetDescription,
     /// What was erased in the bucket since the receiver's last receipt.
     pub erasures: Vec<ErasedRecord>,
-    /// Senders below feature level 9 send neither this nor the next.
+    /// Headers from below feature level 9 have neither this nor the next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mail: Option<ErasureMail>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
