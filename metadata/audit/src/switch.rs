@@ -9,7 +9,6 @@ use jobs::{Failure, Job, Outcome, Turn};
 use messages::metadata::MetadataError;
 use messages::trail::{AuditKind, AuditRecord};
 use metadata_raft::RaftNode;
-use metadata_state::feature_level;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -86,7 +85,6 @@ impl Audit {
 
 #[derive(Default)]
 pub(crate) struct AuditSettings {
-    compacts: bool,
     days: Option<u64>,
 }
 
@@ -103,12 +101,6 @@ impl Job<Audit> for AuditSettings {
         let days = audit.core.settings.number(Setting::AUDIT_DAYS);
         if std::mem::replace(&mut self.days, days) != days {
             audit.core.jobs.wake(TRIMMING);
-        }
-        if let (false, Some(recorder)) = (self.compacts, audit.recorder.get())
-            && audit.core.read(feature_level::of_cluster).await? >= feature_level::COMPACT_TRAILS
-        {
-            recorder.trail.use_compact_files();
-            self.compacts = true;
         }
         Ok(Outcome::Idle)
     }

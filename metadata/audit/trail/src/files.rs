@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! as written   a frame of the trail in each frame of the file, which takes 4 KiB at least
-//! packed       as many as fit into 1 MiB in each frame of the file
+//! packed       as many as fit into 1 MiB in each frame of the file; only early releases wrote these
 //! compact      the same, compressed and with an index (`compact/`)
 //! ```
 
@@ -122,7 +122,7 @@ pub(super) fn intact<T>(read: Result<T, FrameError>) -> io::Result<Result<T, Str
     }
 }
 
-/// Adds a frame of the trail to a piece, or to a frame of a packed file.
+/// Adds a frame of the trail to a piece. A frame of a packed file has the same form.
 pub(super) fn push_frame(pack: &mut Vec<u8>, plain: &[u8]) {
     let length = u32::try_from(plain.len()).expect("frames are far below 4 GiB");
     pack.extend_from_slice(&length.to_be_bytes());

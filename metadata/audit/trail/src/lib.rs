@@ -40,7 +40,7 @@ use disk::WriteTimer;
 use files::{TrailSealing, file_name, file_numbers};
 use messages::trail::TrailHead;
 use metadata_raft::frame_file::{FrameFileKind, FrameSealer};
-use packer::{Packer, PackingOrder};
+use packer::Packer;
 use parking_lot::Mutex;
 use seal::{Provider, StorageKey};
 use std::io;
@@ -101,7 +101,6 @@ pub struct AuditTrail {
     queue: mpsc::Sender<Append>,
     /// Frames as they become durable.
     live: broadcast::Sender<Arc<Vec<u8>>>,
-    orders: watch::Sender<PackingOrder>,
     /// As in [`Packer`].
     names: Arc<tokio::sync::Mutex<()>>,
     timer: Arc<WriteTimer>,
@@ -124,13 +123,13 @@ impl AuditTrail {
         let state = Arc::new(Mutex::default());
         let (queue, incoming) = mpsc::channel(QUEUE);
         let (live, _) = broadcast::channel(follower::LIVE_FRAMES);
-        let (orders, to_pack) = watch::channel(PackingOrder::default());
+        let (to_packer, to_pack) = watch::channel(0);
         let writer = writer::TrailWriter::open(
             Arc::clone(&disk),
             sealing.clone(),
             Arc::clone(&state),
             live.clone(),
-            orders.clone(),
+            to_packer,
             file_size,
         );
         let timer = Arc::<WriteTimer>::default();
@@ -149,7 +148,6 @@ impl AuditTrail {
             state,
             queue,
             live,
-            orders,
             names,
             timer,
             tasks: [
@@ -222,11 +220,6 @@ impl AuditTrail {
         self.state.lock().head
     }
 
-    /// From now on finished files become compact, also those of earlier runs. Earlier builds cannot read such files.
-    pub fn use_compact_files(&self) {
-        (self.orders).send_if_modified(|order| !std::mem::replace(&mut order.compacts, true));
-    }
-
     /// The key of the compact files.
     pub fn key(&self) -> &StorageKey {
         &self.sealing.key
@@ -258,7 +251,7 @@ impl AuditTrail {
 
     /// Writes what is in the queue, and ends.
     pub async fn close(self) {
-        drop((self.queue, self.orders));
+        drop(self.queue);
         for task in self.tasks {
             if let Err(error) = task.await {
                 tracing::error!(%error, "a task of the audit trail failed");

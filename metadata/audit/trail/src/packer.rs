@@ -1,34 +1,19 @@
-//! Packs finished files in the background.
-//!
-//! ```text
-//! as written --below feature level 8--> packed --from that level on--> compact
-//!      `------------------------from that level on-----------------------^
-//! ```
+//! Makes finished files compact in the background, and also the packed files that early releases have left.
 //!
 //! At low load a record needs a sync of its own, and so a block. Packing gives the rest of the block back. The frames of
 //! the trail and their hashes stay the same. The new file replaces the other one under its name, after it was read back.
 //! A damaged file stays as it is, as evidence.
 
 use super::compact::CompactBuilder;
-use super::files::{TrailFile, TrailSealing, file_name, file_numbers, push_frame};
-use disk::{BLOCK, DiskIo};
+use super::files::{TrailFile, TrailSealing, file_name, file_numbers};
+use disk::DiskIo;
 use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind};
 use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
-use types::{ByteCount, ByteOffset};
+use types::ByteCount;
 
-/// An unfinished packed file.
+/// An unfinished compact file.
 const UNFINISHED: &str = "packing";
-/// Plaintext in a frame of a packed file, unless one frame of the trail is larger.
-const PACK: usize = 1 << 20;
-
-/// What may be packed, and how.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct PackingOrder {
-    /// The files before this one are finished.
-    pub(super) open: u32,
-    pub(super) compacts: bool,
-}
 
 pub(super) struct Packer {
     pub(super) disk: Arc<dyn DiskIo>,
@@ -38,15 +23,16 @@ pub(super) struct Packer {
 }
 
 impl Packer {
-    /// Runs until no order can come any more. Finished files are packed first, also after the last order.
-    pub(super) async fn run(self, mut orders: watch::Receiver<PackingOrder>) {
+    /// `open_file` is the number of the file that is being written. Runs until it cannot change any more, and the files
+    /// before it are packed.
+    pub(super) async fn run(self, mut open_file: watch::Receiver<u32>) {
         // The files that are packed and not compact. `None`: not known yet.
         let mut earlier = None;
-        while orders.changed().await.is_ok() {
-            let order = *orders.borrow_and_update();
-            let mut packed = self.pack_finished(order).await;
-            if order.compacts && packed.is_ok() {
-                packed = self.compact_earlier(&mut earlier, &orders).await;
+        while open_file.changed().await.is_ok() {
+            let open = *open_file.borrow_and_update();
+            let mut packed = self.pack_finished(open).await;
+            if packed.is_ok() {
+                packed = self.compact_earlier(&mut earlier, &open_file).await;
             }
             if let Err(error) = packed {
                 tracing::warn!(%error, "finished files of the audit trail take more space than they need");
@@ -54,10 +40,10 @@ impl Packer {
         }
     }
 
-    async fn pack_finished(&self, order: PackingOrder) -> Result<(), FrameError> {
+    async fn pack_finished(&self, open: u32) -> Result<(), FrameError> {
         let mut finished = Vec::new();
         let numbers = file_numbers(self.disk.as_ref()).await?.into_iter();
-        for number in numbers.filter(|number| *number < order.open).rev() {
+        for number in numbers.filter(|number| *number < open).rev() {
             match self.open(number).await? {
                 // The oldest are packed first, so all before it are.
                 Some(file) if file.is_packed() => break,
@@ -66,25 +52,25 @@ impl Packer {
             }
         }
         for number in finished.into_iter().rev() {
-            self.replace(number, order.compacts).await?;
+            self.replace(number).await?;
         }
         Ok(())
     }
 
-    /// Makes packed files compact, the newest first, until another order comes.
+    /// Makes packed files compact, the newest first, until another file is finished.
     async fn compact_earlier(
         &self,
         earlier: &mut Option<Vec<u32>>,
-        orders: &watch::Receiver<PackingOrder>,
+        open_file: &watch::Receiver<u32>,
     ) -> Result<(), FrameError> {
         let earlier = match earlier {
             Some(earlier) => earlier,
             None => earlier.insert(file_numbers(self.disk.as_ref()).await?),
         };
-        while let (Some(&number), Ok(false)) = (earlier.last(), orders.has_changed()) {
+        while let (Some(&number), Ok(false)) = (earlier.last(), open_file.has_changed()) {
             let kind = self.open(number).await?.map(|file| file.kind);
             if kind == Some(FrameFileKind::PackedTrail) {
-                self.replace(number, true).await?;
+                self.replace(number).await?;
             }
             earlier.pop();
         }
@@ -102,7 +88,7 @@ impl Packer {
         }
     }
 
-    async fn replace(&self, number: u32, compacts: bool) -> Result<(), FrameError> {
+    async fn replace(&self, number: u32) -> Result<(), FrameError> {
         let (disk, name) = (self.disk.as_ref(), file_name(number));
         let Some(finished) = self.open(number).await? else {
             return Ok(());
@@ -110,16 +96,10 @@ impl Packer {
         if self.exists(UNFINISHED).await? {
             disk.remove(UNFINISHED).await?;
         }
-        let kind = match compacts {
-            true => FrameFileKind::CompactTrail,
-            false => FrameFileKind::PackedTrail,
-        };
+        let kind = FrameFileKind::CompactTrail;
         let sealing = self.sealing.of(kind);
         let new = FrameFile::create(disk, UNFINISHED, kind, number, ByteCount::ZERO, &sealing);
-        let written = match compacts {
-            true => compact(&finished, new.await?).await,
-            false => pack(&finished.file, &new.await?).await,
-        };
+        let written = compact(&finished, new.await?).await;
         let _names = self.names.lock().await;
         match written {
             Ok(()) if self.exists(&name).await? => disk.rename(UNFINISHED, &name).await?,
@@ -157,38 +137,4 @@ async fn compact(finished: &TrailFile, new: FrameFile) -> Result<(), FrameError>
         return Err(FrameError::Damaged { number });
     }
     builder.finish().await
-}
-
-async fn pack(finished: &FrameFile, packed: &FrameFile) -> Result<(), FrameError> {
-    let mut frames = finished.frames().await?;
-    let (mut at, mut count, mut pack) = (BLOCK as u64, 0, Vec::new());
-    let mut before = blake3::Hasher::new();
-    loop {
-        let next = frames.next().await?;
-        if pack.len() >= PACK || (next.is_none() && !pack.is_empty()) {
-            before.update(&pack);
-            let buffer = packed.encode(count, &pack);
-            let length = buffer.len() as u64;
-            packed.file.write(ByteOffset::new(at), buffer).await?;
-            at += length;
-            count += 1;
-            pack.clear();
-        }
-        let Some(frame) = next else { break };
-        push_frame(&mut pack, &frame.plain);
-    }
-    if frames.has_later_frame().await? {
-        let number = frames.count();
-        return Err(FrameError::Damaged { number });
-    }
-    packed.file.sync().await?;
-    let mut written = packed.frames().await?;
-    let mut after = blake3::Hasher::new();
-    while let Some(frame) = written.next().await? {
-        after.update(&frame.plain);
-    }
-    match before.finalize() == after.finalize() {
-        true => Ok(()),
-        false => Err(FrameError::Damaged { number: count }),
-    }
 }

@@ -62,15 +62,8 @@ pub(super) fn reads(numbers: std::ops::Range<u64>) -> Vec<Vec<u8>> {
 }
 
 /// Writes a frame for each of these reads, and waits until finished files are packed. Returns the trail's end.
-pub(super) async fn write(
-    disk: &SimDisk,
-    numbers: std::ops::Range<u64>,
-    compacts: bool,
-) -> TrailHead {
+pub(super) async fn write(disk: &SimDisk, numbers: std::ops::Range<u64>) -> TrailHead {
     let trail = open_on(disk).await.unwrap();
-    if compacts {
-        trail.use_compact_files();
-    }
     for record in reads(numbers) {
         trail.append(vec![record]).await.unwrap();
     }

@@ -174,7 +174,7 @@ async fn failures_are_answered_and_pass() {
 
 /// Every flipped bit and every removed file is found, with the first record that is concerned.
 /// Method: flip a bit in each block of the files in turn, and remove each file; only the last end is known. The first two
-/// files are packed, and have one frame.
+/// files are compact: a header, one segment, the summary and the footer.
 #[tokio::test]
 async fn damage_is_found() {
     let build = async || {
@@ -192,7 +192,7 @@ async fn damage_is_found() {
     assert_eq!(verify(&trail, &[head]).await, ((0..9).collect(), None));
     let files = whole.list().await.unwrap();
     let blocks = |file: &disk::FileEntry| file.length.get() / BLOCK as u64;
-    assert_eq!(files.iter().map(blocks).collect::<Vec<_>>(), [2, 2, 4]);
+    assert_eq!(files.iter().map(blocks).collect::<Vec<_>>(), [4, 4, 4]);
     for (at, file) in files.iter().enumerate() {
         let name = &file.name;
         for block in 0..blocks(file) {
@@ -200,7 +200,11 @@ async fn damage_is_found() {
             disk.corrupt_byte(name, ByteOffset::new(block * BLOCK as u64 + 30), 1);
             let trail = open_on(&disk).await.unwrap();
             let (_, broken) = verify(&trail, &[head]).await;
-            let first = 3 * at as u64 + block.max(1);
+            let first = match (at, block) {
+                // The records of a compact file are read without its summary.
+                (..2, 2..) => 3 * at as u64 + 4,
+                _ => 3 * at as u64 + block.max(1),
+            };
             let broken = broken.unwrap_or_else(|| panic!("{name}, block {block}"));
             assert_eq!(broken.record, first, "{name}, block {block}: {broken}");
         }

@@ -11,7 +11,6 @@
 
 use crate::chain::TrailFrame;
 use crate::files::{TrailFile, TrailSealing, file_name, file_numbers};
-use crate::packer::PackingOrder;
 use crate::{Append, TrailError, TrailState};
 use disk::WriteTimer;
 use disk::{BLOCK, Buffer, DiskIo};
@@ -68,7 +67,8 @@ pub(super) struct TrailWriter {
     /// The end of the trail. `None`: it has to be read back.
     head: Option<TrailHead>,
     file: Option<OpenTrailFile>,
-    orders: watch::Sender<PackingOrder>,
+    /// The number of the file that is being written.
+    to_packer: watch::Sender<u32>,
 }
 
 impl TrailWriter {
@@ -77,7 +77,7 @@ impl TrailWriter {
         sealing: TrailSealing,
         shared: Arc<Mutex<TrailState>>,
         live: broadcast::Sender<Arc<Vec<u8>>>,
-        orders: watch::Sender<PackingOrder>,
+        to_packer: watch::Sender<u32>,
         file_size: ByteCount,
     ) -> io::Result<Self> {
         let mut writer = Self {
@@ -88,7 +88,7 @@ impl TrailWriter {
             file_size,
             head: None,
             file: None,
-            orders,
+            to_packer,
         };
         writer.recover().await?;
         Ok(writer)
@@ -250,7 +250,7 @@ impl TrailWriter {
         };
         disk.sync_folder().await?;
         self.shared.lock().open_file = Some(number);
-        self.orders.send_modify(|order| order.open = number);
+        self.to_packer.send_replace(number);
         Ok(OpenTrailFile {
             number,
             file,

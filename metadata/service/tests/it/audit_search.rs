@@ -96,7 +96,6 @@ async fn trail() -> (AuditTrail, [TrailAnchor; 2], Vec<TrailHead>) {
             ..AuditRecord::default()
         });
     let (trail, mut heads) = (open().await, Vec::new());
-    trail.use_compact_files();
     for record in (900..1160)
         .map(record)
         .chain(handed)

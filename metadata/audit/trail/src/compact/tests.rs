@@ -11,6 +11,8 @@ use messages::trail::{
 use types::{Label, NodeId};
 
 const LARGE: ByteCount = ByteCount::new(8 << 20);
+/// No build writes such a file any more.
+const PACKED: &str = "trail-packed.bin";
 
 fn frames_of(records: &[Vec<u8>], in_frame: usize) -> Vec<Vec<u8>> {
     let mut head = TrailHead::default();
@@ -48,11 +50,25 @@ async fn kinds(disk: &SimDisk) -> String {
         .collect()
 }
 
+/// Writes five reads, and puts a golden file in the place of the first file, which has three of them.
+async fn write_with_golden(disk: &SimDisk, name: &str) -> TrailHead {
+    let head = write(disk, 0..5).await;
+    let make = || disk.content(&file_name(1)).unwrap();
+    let golden = golden::written_once(env!("CARGO_MANIFEST_DIR"), name, make);
+    disk.remove(&file_name(1)).await.unwrap();
+    let file = disk.create(&file_name(1)).await.unwrap();
+    file.write(ByteOffset::ZERO, Buffer::copy_of(&golden))
+        .await
+        .unwrap();
+    file.sync().await.unwrap();
+    disk.sync_folder().await.unwrap();
+    head
+}
+
 /// Writes frames of 64 records into a compact file, and one more record after it.
 async fn compact_trail(disk: &SimDisk, records: &[Vec<u8>]) -> crate::AuditTrail {
     for records in [records, &reads(0..1)] {
         let trail = open_with(disk, LARGE).await.unwrap();
-        trail.use_compact_files();
         for frame in records.chunks(64) {
             trail.append(frame.to_vec()).await.unwrap();
         }
@@ -207,21 +223,20 @@ async fn the_index_finds_every_spelling() {
     );
 }
 
-/// Earlier builds can read every file until the feature level allows compact ones. Then all finished files become
-/// compact, with the same frames.
+/// Packed files become compact once the trail goes on, with the same frames.
 #[tokio::test]
-async fn files_become_compact_when_allowed() {
+async fn packed_files_become_compact() {
     let disk = SimDisk::new(2);
-    let head = write(&disk, 0..9, false).await;
-    assert_eq!(kinds(&disk).await, "PPl");
+    let head = write_with_golden(&disk, PACKED).await;
+    assert_eq!(kinds(&disk).await, "Pl");
     let trail = open_on(&disk).await.unwrap();
-    trail.use_compact_files();
+    trail.append(reads(5..6)).await.unwrap();
     while kinds(&disk).await != "CCl" {
         tokio::task::yield_now().await;
     }
-    assert_eq!(verify(&trail, &[head]).await, (reads(0..9), None));
+    assert_eq!(verify(&trail, &[head]).await, (reads(0..6), None));
     assert_eq!(
-        trail.first_kept(5).await.unwrap().map(|(file, _)| file),
+        trail.first_kept(4).await.unwrap().map(|(file, _)| file),
         Some(2)
     );
     let mut follower = trail.follow(4);
@@ -234,11 +249,10 @@ async fn files_become_compact_when_allowed() {
 async fn power_cuts_while_compacting_lose_nothing() {
     for round in 0.. {
         let disk = SimDisk::new(round);
-        let head = write(&disk, 0..5, false).await;
+        let head = write_with_golden(&disk, PACKED).await;
         disk.cut_at_change(disk.changes() + round / 2);
         let mut answered = head;
         if let Ok(trail) = open_on(&disk).await {
-            trail.use_compact_files();
             if trail.append(reads(5..6)).await.is_ok() {
                 answered = trail.head();
             }
@@ -250,7 +264,7 @@ async fn power_cuts_while_compacting_lose_nothing() {
         let is_last = !disk.is_cut();
         let disk = disk.crash(round);
         let kept = open_on(&disk).await.unwrap().head().records;
-        let end = write(&disk, kept..9, true).await;
+        let end = write(&disk, kept..9).await;
         let trail = open_on(&disk).await.unwrap();
         let found = verify(&trail, &[head, answered, end]).await;
         assert_eq!(found, (reads(0..9), None), "round {round}");
@@ -265,7 +279,7 @@ async fn power_cuts_while_compacting_lose_nothing() {
 #[tokio::test]
 async fn damage_hides_no_record() {
     let disk = SimDisk::new(3);
-    let head = write(&disk, 0..5, true).await;
+    let head = write(&disk, 0..5).await;
     let (trail, name) = (open_on(&disk).await.unwrap(), file_name(1));
     let blocks = disk.content(&name).unwrap().len() / BLOCK;
     assert_eq!(blocks, 5, "header, segment, index, summary, footer");
@@ -288,7 +302,7 @@ async fn damage_hides_no_record() {
 #[tokio::test]
 async fn a_forged_index_is_found() {
     let disk = SimDisk::new(4);
-    write(&disk, 0..5, true).await;
+    write(&disk, 0..5).await;
     let trail = open_on(&disk).await.unwrap();
     let opened = TrailFile::open(&disk, 1, &trail.sealing).await.unwrap();
     let file = opened.compact().await.unwrap().unwrap();
@@ -323,16 +337,9 @@ async fn a_forged_index_is_found() {
 /// Files that earlier builds wrote give the same frames, and their index finds the same records.
 #[tokio::test]
 async fn golden_files_are_read() {
-    for (name, compacts) in [("trail-packed.bin", false), ("trail-compact.bin", true)] {
+    for name in [PACKED, "trail-compact.bin"] {
         let disk = SimDisk::new(5);
-        let head = write(&disk, 0..5, compacts).await;
-        let make = || disk.content(&file_name(1)).unwrap();
-        let golden = golden::written_once(env!("CARGO_MANIFEST_DIR"), name, make);
-        disk.remove(&file_name(1)).await.unwrap();
-        let file = disk.create(&file_name(1)).await.unwrap();
-        file.write(ByteOffset::ZERO, Buffer::copy_of(&golden))
-            .await
-            .unwrap();
+        let head = write_with_golden(&disk, name).await;
         let trail = open_on(&disk).await.unwrap();
         assert_eq!(verify(&trail, &[head]).await, (reads(0..5), None));
         assert_eq!(search(&trail, on_object(1, None), &[]).await.0, reads(0..5));

@@ -11,7 +11,6 @@ use messages::trail::{TrailPiece, WantedRecords};
 async fn open_with_disks(disk: &SimDisk, disks: &Arc<MemoryStore>) -> io::Result<AuditTrail> {
     let trail = open_on(disk).await?;
     trail.use_disks(Arc::clone(disks) as _, OWN);
-    trail.use_compact_files();
     Ok(trail)
 }
 
@@ -84,7 +83,7 @@ async fn only_verified_files_leave() {
         (Fault::None, vec![1, 3]),
     ] {
         let (disk, disks) = (SimDisk::new(2), Arc::<MemoryStore>::default());
-        write(&disk, 0..8, true).await;
+        write(&disk, 0..8).await;
         *disks.fault.lock() = fault;
         if fault == Fault::None {
             disk.corrupt_byte(&file_name(1), ByteOffset::new(BLOCK as u64 + 50), 1);
@@ -101,9 +100,9 @@ async fn only_verified_files_leave() {
 #[tokio::test]
 async fn files_that_stay_hold_up_no_record() {
     let (disk, disks) = (SimDisk::new(7), Arc::<MemoryStore>::default());
-    write(&disk, 0..3, false).await;
+    write(&disk, 0..3).await;
     disk.corrupt_byte(&file_name(1), ByteOffset::new(2 * BLOCK as u64 + 50), 1);
-    write(&disk, 3..8, true).await;
+    write(&disk, 3..8).await;
     *disks.fault.lock() = Fault::TakesOnlyPieces;
     let trail = open_with_disks(&disk, &disks).await.unwrap();
     let mut copier = TrailCopier::default();
@@ -126,12 +125,12 @@ async fn files_that_stay_hold_up_no_record() {
 async fn power_cuts_while_copying_lose_nothing() {
     for round in 0.. {
         let (disk, disks) = (SimDisk::new(round), Arc::default());
-        write(&disk, 0..8, true).await;
+        write(&disk, 0..8).await;
         let trail = open_with_disks(&disk, &disks).await.unwrap();
         disk.cut_at_change(disk.changes() + round / 4);
         let copied = TrailCopier::default().copy(&trail).await;
         let disk = disk.crash(round);
-        let head = write(&disk, 8..9, true).await;
+        let head = write(&disk, 8..9).await;
         let trail = open_with_disks(&disk, &disks).await.unwrap();
         assert_eq!(verify(&trail, &[head]).await, (reads(0..9), None));
         TrailCopier::default().copy(&trail).await.unwrap();
@@ -150,7 +149,7 @@ async fn power_cuts_while_copying_lose_nothing() {
 #[tokio::test]
 async fn a_lost_folder_loses_no_copied_record() {
     let (disk, disks) = (SimDisk::new(3), Arc::default());
-    write(&disk, 0..5, true).await;
+    write(&disk, 0..5).await;
     let trail = open_with_disks(&disk, &disks).await.unwrap();
     TrailCopier::default().copy(&trail).await.unwrap();
     let trail = open_with_disks(&SimDisk::new(4), &disks).await.unwrap();
@@ -167,8 +166,8 @@ async fn a_lost_folder_loses_no_copied_record() {
 #[tokio::test]
 async fn files_expire_on_the_disks() {
     let (disk, disks) = (SimDisk::new(5), Arc::default());
-    let expired = write(&disk, 0..4, true).await;
-    write(&disk, 4..11, true).await;
+    let expired = write(&disk, 0..4).await;
+    write(&disk, 4..11).await;
     let trail = open_with_disks(&disk, &disks).await.unwrap();
     TrailCopier::default().copy(&trail).await.unwrap();
     let (file, begins) = trail.first_unexpired(expired).await.unwrap().unwrap();
@@ -187,12 +186,12 @@ async fn disks_and_store_get_all_files_from_each_other() {
         days: None,
         now: WallTime(0),
     };
-    write(&disk, 0..5, true).await;
+    write(&disk, 0..5).await;
     let trail = open_on(&disk).await.unwrap();
     trail.use_store(Arc::clone(&store) as _, OWN);
     let moved = TrailMover::default().move_files(&trail, retention).await;
     moved.unwrap();
-    let head = write(&disk, 5..12, true).await;
+    let head = write(&disk, 5..12).await;
     let trail = open_with_disks(&disk, &disks).await.unwrap();
     trail.use_store(Arc::clone(&store) as _, OWN);
     TrailCopier::default().copy(&trail).await.unwrap();

@@ -31,7 +31,7 @@ fn has_segment(disk: &SimDisk) -> bool {
 #[tokio::test]
 async fn moved_files_are_read() {
     let (disk, store) = (SimDisk::new(1), Arc::default());
-    let head = write(&disk, 0..8, true).await;
+    let head = write(&disk, 0..8).await;
     let written = disk.content(&file_name(1)).unwrap();
     let trail = open_with_store(&disk, &store).await.unwrap();
     TrailMover::default()
@@ -95,7 +95,7 @@ async fn only_verified_files_leave() {
         Fault::None,
     ] {
         let (disk, store) = (SimDisk::new(2), Arc::<MemoryStore>::default());
-        write(&disk, 0..5, true).await;
+        write(&disk, 0..5).await;
         *store.fault.lock() = fault;
         if fault == Fault::None {
             disk.corrupt_byte(&file_name(1), ByteOffset::new(BLOCK as u64 + 50), 1);
@@ -116,7 +116,7 @@ async fn only_verified_files_leave() {
 #[tokio::test]
 async fn locks_last_as_long_as_the_records() {
     let (disk, store) = (SimDisk::new(3), Arc::default());
-    write(&disk, 0..5, true).await;
+    write(&disk, 0..5).await;
     let (trail, mut mover) = (
         open_with_store(&disk, &store).await.unwrap(),
         TrailMover::default(),
@@ -154,7 +154,7 @@ async fn locks_last_as_long_as_the_records() {
 async fn power_cuts_while_moving_lose_nothing() {
     for round in 0.. {
         let (disk, store) = (SimDisk::new(round), Arc::default());
-        let head = write(&disk, 0..8, true).await;
+        let head = write(&disk, 0..8).await;
         let trail = open_with_store(&disk, &store).await.unwrap();
         disk.cut_at_change(disk.changes() + round / 4);
         let moved = TrailMover::default()
