@@ -11,7 +11,6 @@ use metadata_core::errors::unavailable;
 use metadata_core::peer_calls::{TRAIL_BEGINS_PATH, TRAIL_PATH, TrailEnd};
 use metadata_raft::RaftNode;
 use metadata_state::command::{ClusterCommand, Command};
-use metadata_state::feature_level;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::tables::{CLOCK, NODES, TRAIL_ANCHORS, TRAIL_DAYS, TableKey};
 use std::sync::Arc;
@@ -76,7 +75,7 @@ impl Job<Audit> for Anchors {
     async fn step(&mut self, audit: &Arc<Audit>, _: &Turn) -> Result<Outcome, Failure> {
         let recorder = audit.recorder.get().ok_or("there is no audit trail")?;
         let (node, head, key) = (recorder.node, recorder.trail.head(), Bytes::new());
-        if head != self.anchored {
+        if head != self.anchored && audit.core.is_serving() {
             // So the disks also get the last records of a server that shuts down.
             recorder.flush_to_disks().await;
             let sent = audit.report_trail_end(TRAIL_PATH, TrailEnd { node, head, key });
@@ -116,11 +115,8 @@ impl Audit {
             ClusterCommand::TrimTrail { node, begins: head }
         } else if !key.is_empty() {
             ClusterCommand::KeepTrailKey { node, key }
-        } else if self.core.read(feature_level::of_cluster).await? >= feature_level::AUDIT_TRAILS {
-            ClusterCommand::AnchorTrail { node, head }
         } else {
-            // A server of an earlier build could no longer read the log.
-            return Ok(());
+            ClusterCommand::AnchorTrail { node, head }
         };
         self.core.propose(Command::Cluster(command)).await.map(drop)
     }

@@ -106,7 +106,6 @@ impl Audit {
         let mut gaps = at.reading.take_gaps();
         gaps.retain(|gap| view.filter.suffers_from(gap));
         let names = LabelCatalogue::of_checked(self.core.label_names().await?);
-        self.core.note_level().await?;
         let seal = || {
             URL_SAFE_NO_PAD.encode(
                 self.core

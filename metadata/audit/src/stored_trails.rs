@@ -10,7 +10,6 @@ use messages::metadata::MetadataError;
 use messages::trail::{TrailPage, TrailPosition, TrailQuery};
 use metadata_core::peer_calls::{TRAIL_PATH, TrailEnd};
 use metadata_raft::RaftNode;
-use metadata_state::feature_level;
 use metadata_state::tables::TRAIL_ANCHORS;
 use metadata_trail::{Retention, StoredTrail, TrailMover, TrailStore};
 use std::error::Error;
@@ -39,12 +38,7 @@ impl Job<Audit> for TrailMoves {
     async fn step(&mut self, audit: &Arc<Audit>, _: &Turn) -> Result<Outcome, Failure> {
         let recorder = audit.recorder.get().ok_or("there is no audit trail")?;
         let moved = audit.move_trail_files(recorder, &mut self.mover, &mut self.former_due);
-        match moved.await.inspect_err(|error| self.outage.note(&**error)) {
-            Err(error) if matches!(error.downcast_ref(), Some(MetadataError::LevelTooLow(_))) => {
-                return Ok(Outcome::waiting(error));
-            }
-            moved => moved?,
-        }
+        moved.await.inspect_err(|error| self.outage.note(&**error))?;
         self.outage.end();
         Ok(Outcome::Idle)
     }
@@ -89,7 +83,8 @@ impl Audit {
         former_due: &mut Instant,
     ) -> Result<(), MoveError> {
         // A server that waits to be added, or has just started, has nothing to complain of.
-        if recorder.trail.head().records == 0 || !self.core.settings.is_confirmed() {
+        let is_ready = self.core.settings.is_confirmed() && self.core.is_serving();
+        if recorder.trail.head().records == 0 || !is_ready {
             return Ok(());
         }
         self.keep_trail_key(recorder).await?;
@@ -122,10 +117,6 @@ impl Audit {
         let row = || self.core.read(move |store| TRAIL_ANCHORS.get(store, &node));
         let mut sealed = row().await?.unwrap_or_default().key;
         if sealed.is_empty() {
-            self.core
-                .require_level(feature_level::COMPACT_TRAILS)
-                .await?;
-            self.core.note_level().await?;
             let end = TrailEnd {
                 node,
                 head: recorder.trail.head(),

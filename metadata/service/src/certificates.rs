@@ -13,7 +13,6 @@ use metadata_core::rows::read_servers;
 use metadata_raft::RaftNode;
 use metadata_state::command::{CertificateCommand, CertificateEvidence, ClusterCommand};
 use metadata_state::feature_level;
-use metadata_state::reply::Refusal;
 use metadata_state::store::txn::Rows;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CERTIFICATE_TRUST, CERTIFICATES, NODES};
@@ -40,18 +39,6 @@ impl Certificates {
     }
 
     async fn certificate(&self, command: CertificateCommand) -> Result<(), MetadataError> {
-        // A server of an earlier build could no longer read the log.
-        let level = self.member.server.read(feature_level::of_cluster).await?;
-        if level < feature_level::CERTIFICATES {
-            return Err(Refusal::LevelTooLow.into());
-        }
-        if let CertificateCommand::Note { role, .. } | CertificateCommand::Withdraw { role, .. } =
-            command
-            && role == CertificateRole::Auditor
-            && level < feature_level::AUDITORS
-        {
-            return Err(MetadataError::LevelTooLow(feature_level::AUDITORS));
-        }
         self.member
             .propose(ClusterCommand::Certificate(command))
             .await?;
@@ -90,7 +77,7 @@ impl Certificates {
     /// Registers the certificate of an operator who makes a call. The call may close the roles, and then only
     /// registered certificates count.
     pub(crate) async fn note_operator(&self, holder: &PeerCertificate) {
-        if let Err(error) = self.note_if_told(holder, CertificateEvidence::Used).await {
+        if let Err(error) = self.note_holder(holder, CertificateEvidence::Used).await {
             tracing::warn!(%error, holder = %holder.identity, "an operator's certificate is not noted");
         }
     }
@@ -101,7 +88,7 @@ impl Certificates {
         holder: &PeerCertificate,
         shown: KeyDigest,
     ) -> Result<(), MetadataError> {
-        self.note_if_told(holder, CertificateEvidence::Renewed { shown })
+        self.note_holder(holder, CertificateEvidence::Renewed { shown })
             .await
     }
 
@@ -110,19 +97,7 @@ impl Certificates {
         let own = token.credentials().map(|own| own.certificate());
         let holder = own.ok().and_then(|own| PeerCertificate::parse(&own).ok());
         let holder = holder.ok_or_else(unexpected_reply)?;
-        self.note_if_told(&holder, CertificateEvidence::Made).await
-    }
-
-    /// Does nothing below the feature level of certificates.
-    async fn note_if_told(
-        &self,
-        holder: &PeerCertificate,
-        evidence: CertificateEvidence,
-    ) -> Result<(), MetadataError> {
-        match self.member.server.read(feature_level::of_cluster).await? {
-            feature_level::CERTIFICATES.. => self.note_holder(holder, evidence).await,
-            _ => Ok(()),
-        }
+        self.note_holder(&holder, CertificateEvidence::Made).await
     }
 
     pub(crate) async fn withdraw_operator(
@@ -141,14 +116,18 @@ impl Certificates {
     }
 }
 
-/// Which certificates count by these rows, if the rows are newer than the known list. Before level 7 every genuine one
-/// counts.
+/// Which certificates count by these rows, if the rows are newer than the known list.
 fn read_admitted(rows: &impl Rows, known: u64) -> Result<Option<VersionedAllowlist>, StoreError> {
     // Read first, so that everything read afterwards is at least as new.
-    let trust = CERTIFICATE_TRUST.get(rows, &())?.unwrap_or_default();
+    let trust = CERTIFICATE_TRUST.get(rows, &())?;
+    // Servers join in the entries of an old log without raising the version, so a list from those rows would stay stale.
+    if trust.is_none() && feature_level::of_cluster(rows)? < feature_level::SERVED {
+        return Ok(None);
+    }
+    let trust = trust.unwrap_or_default();
     // 0 means that nothing is known.
     let version = trust.version + 1;
-    if feature_level::of_cluster(rows)? < feature_level::CERTIFICATES || version <= known {
+    if version <= known {
         return Ok(None);
     }
     let mut holders: BTreeMap<(CertificateRole, u64), AllowedHolder> = BTreeMap::new();

@@ -15,7 +15,6 @@ use messages::sign_in::DirectoryOffer;
 use metadata_core::errors::unexpected_reply;
 use metadata_core::random;
 use metadata_state::command::{ClusterCommand, DirectoryCommand};
-use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -57,7 +56,6 @@ impl Accounts {
             .map_err(|error| MetadataError::Malformed(error.to_string()))?;
         let mapping = Mapping::of(&directory);
         mapping.labels.iter().try_for_each(bounded_label)?;
-        self.core.note_level().await?;
         let place = SiteSecret::directory(&directory.name);
         let plain = Zeroizing::new(codec::encode(&SealedDirectory { directory, secrets }));
         let set = DirectoryCommand::Set {
@@ -226,10 +224,6 @@ impl Accounts {
     }
 
     async fn change_directory(&self, command: DirectoryCommand) -> Result<Reply, MetadataError> {
-        // A server of an earlier build could no longer read the log.
-        if self.core.read(feature_level::of_cluster).await? < feature_level::DIRECTORIES {
-            return Err(MetadataError::LevelTooLow(feature_level::DIRECTORIES));
-        }
         let command = cluster(ClusterCommand::Directory(command));
         self.core.propose(command).await
     }

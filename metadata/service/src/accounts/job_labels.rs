@@ -7,7 +7,6 @@ use super::Accounts;
 use super::users::cluster;
 use messages::metadata::MetadataError;
 use metadata_state::command::ClusterCommand;
-use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::tables::JOB_LABELS;
 use types::Label;
@@ -25,19 +24,14 @@ impl Accounts {
     ) -> Result<Option<Label>, MetadataError> {
         loop {
             let asked = key.clone();
-            let found = self.core.read(move |store| {
-                Ok((
-                    feature_level::of_cluster(store)?,
-                    cluster_time_ms(store)?,
-                    JOB_LABELS.get(store, &asked)?,
-                ))
-            });
+            let found = self
+                .core
+                .read(move |store| Ok((cluster_time_ms(store)?, JOB_LABELS.get(store, &asked)?)));
             let label = match found.await? {
-                (..feature_level::LASTING_JOBS, ..) => return Ok(first),
-                (_, now_ms, Some(row)) if row.until_ms > now_ms.saturating_add(IDLE_MS) => {
+                (now_ms, Some(row)) if row.until_ms > now_ms.saturating_add(IDLE_MS) => {
                     return Ok(Some(row.label));
                 }
-                (_, now_ms, Some(row)) if row.until_ms > now_ms => Some(row.label),
+                (now_ms, Some(row)) if row.until_ms > now_ms => Some(row.label),
                 _ => first.clone(),
             };
             let Some(label) = label else { return Ok(None) };

@@ -89,7 +89,6 @@ impl Accounts {
             return Err(MetadataError::Malformed(text));
         }
         let (holder_id, _) = self.holder(&holder).await?;
-        self.core.note_level().await?;
         let seal = |name: &str, text: &str| {
             let holder = &holder_id;
             self.core

@@ -33,7 +33,6 @@ impl Accounts {
                     return malformed("a role's name has 1 to 64 letters, digits and +=,.@_-");
                 }
                 check(Some(&trust), Some(&description), Some(max_seconds))?;
-                self.core.note_level().await?;
                 let id = random_user_id();
                 RoleCommand::Add {
                     trust: self.seal_text(&id, TRUST, &trust),
@@ -51,7 +50,6 @@ impl Accounts {
                 max_seconds,
             } => {
                 check(trust.as_deref(), description.as_deref(), max_seconds)?;
-                self.core.note_level().await?;
                 let id = self.role_row(&name).await?.id;
                 RoleCommand::Change {
                     trust: trust.map(|text| self.seal_text(&id, TRUST, &text)),

@@ -22,7 +22,6 @@ use messages::roles::{
     MAX_USER_SESSION_SECONDS, MIN_SESSION_SECONDS, NewSession, SessionCredential, SessionOrigin,
     is_session_name,
 };
-use metadata_state::feature_level;
 use metadata_state::queries::grants::Grant;
 use metadata_state::queries::policies::{AppliedPolicy, policies_for_user, policies_of};
 use metadata_state::store::{Store, StoreError};
@@ -114,9 +113,6 @@ impl Accounts {
         &self,
         new: NewSession,
     ) -> Result<IssuedSession, MetadataError> {
-        if self.core.read(feature_level::of_cluster).await? < feature_level::ROLES {
-            return Err(MetadataError::LevelTooLow(feature_level::ROLES));
-        }
         let asker = self.asker(&new.origin).await?;
         let most = match (&new.role, asker.expires.is_some()) {
             (None, true) => return malformed("a session cannot ask for a session of its user"),

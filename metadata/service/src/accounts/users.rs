@@ -23,7 +23,6 @@ use metadata_core::errors::{unavailable, unexpected_reply};
 use metadata_core::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
 use metadata_core::random;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::accounts;
 use metadata_state::queries::policies::{AppliedPolicy, policies_for_user};
 use metadata_state::reply::{Refusal, Reply, not_approved};
@@ -145,13 +144,8 @@ impl Accounts {
 
     pub(crate) async fn add_own_key(&self, of: String) -> Result<Credential, MetadataError> {
         let id = of.clone();
-        let read = move |store: &Store| {
-            Ok((
-                ACCESS_KEYS.get(store, &id)?,
-                feature_level::of_cluster(store)?,
-            ))
-        };
-        let (Some(AccessKeyRow::Held { key, .. }), level) = self.core.read(read).await? else {
+        let read = move |store: &Store| ACCESS_KEYS.get(store, &id);
+        let Some(AccessKeyRow::Held { key, .. }) = self.core.read(read).await? else {
             return Err(MetadataError::NoSuchKey);
         };
         let new = NewAccessKey {
@@ -159,9 +153,7 @@ impl Accounts {
             label: key.label,
             given: None,
         };
-        // At earlier levels a user who has a key needs no approval for another.
-        let of = (level >= feature_level::OWN_KEYS).then_some(of);
-        self.make_key(new, of).await
+        self.make_key(new, Some(of)).await
     }
 
     /// Creates a key. `of` is the key with the same user and label that asks for it, if one does.
@@ -181,7 +173,6 @@ impl Accounts {
             key: &id,
             label_digest: new.label.digest(),
         };
-        self.core.note_level().await?;
         let sealed = self.core.keyring.seal_secret(&context, &secret);
         let add = match of {
             Some(of) => ClusterCommand::AddOwnKey {
@@ -227,16 +218,11 @@ impl Accounts {
             return Ok(());
         }
         let key = learnt.clone();
-        let read = self.core.read(move |store| {
-            let noted = feature_level::of_cluster(store)? >= feature_level::KEY_DISCLOSURES;
-            Ok(noted.then_some(DISCLOSED_KEYS.contains(store, &key)?))
-        });
-        match read.await? {
-            // A server of an earlier build could no longer read the log.
-            None => return Ok(()),
-            Some(true) => {}
+        let read = move |store: &Store| DISCLOSED_KEYS.contains(store, &key);
+        match self.core.read(read).await? {
+            true => {}
             // A gateway that cannot reach the leader still gets its answer.
-            Some(false) if !self.core.log.leads() => {
+            false if !self.core.log.leads() => {
                 let key = id.to_owned();
                 let disclosure = codec::encode(&KeyDisclosure { gateway, key });
                 let recorded =
@@ -245,7 +231,7 @@ impl Accounts {
                         .call_leader(KEY_DISCLOSURE_PATH, disclosure, DISCLOSURE_TIMEOUT);
                 recorded.await.map_err(unavailable)?;
             }
-            Some(false) => {
+            false => {
                 let (id, gateway) = learnt.clone();
                 let learn = ClusterCommand::LearnKey { id, gateway };
                 self.core.propose(cluster(learn)).await?;

@@ -7,7 +7,6 @@ use crate::transfers::held_requests::unnoted_record;
 use crate::transfers::outgoing_requests::counterparts;
 use messages::metadata::MetadataError;
 use metadata_state::command::{EraseStep, TransferCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::datasets::find_shown;
 use metadata_state::queries::erasure::queue::{DueErasure, Queued, due_erasure, ready, unnamed};
 use metadata_state::store::{Store, StoreError};
@@ -90,16 +89,9 @@ impl Destructions {
         &self,
         bucket: BucketId,
     ) -> Result<Option<u64>, MetadataError> {
-        let read = move |store: &Store| {
-            let counts = feature_level::of_namespace(store)? >= feature_level::ERASURE_COUNTS;
-            Ok(BUCKETS
-                .get(store, &bucket)?
-                .map(|row| counts.then_some(row.erasures)))
-        };
-        self.core
-            .read_few(read)
-            .await?
-            .ok_or(MetadataError::NoSuchBucket)
+        let read = move |store: &Store| BUCKETS.get(store, &bucket);
+        let row = self.core.read_few(read).await?;
+        Ok(Some(row.ok_or(MetadataError::NoSuchBucket)?.erasures))
     }
 
     pub(super) async fn propose_erasure(&self, step: EraseStep) -> Result<(), MetadataError> {

@@ -10,7 +10,6 @@ use messages::records::{
     TargetOutcome,
 };
 use metadata_core::keyring::targets::DestroyedTarget;
-use metadata_state::feature_level;
 use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::queue::{Queued, due_erasure, ready};
@@ -47,9 +46,6 @@ impl Destructions {
         else {
             return Ok(());
         };
-        self.core
-            .require_level(feature_level::EXACT_ERASURES)
-            .await?;
         let malformed = |text: String| Err(MetadataError::Malformed(text));
         if let Some(Err(why)) = member.as_deref().map(check_member) {
             return malformed(why);
@@ -167,10 +163,7 @@ pub(super) fn known_versions(
 
 /// Whether a key has nothing here, and can be named nevertheless.
 fn is_absent(store: &Store, object: &(BucketId, ObjectKey)) -> Result<bool, StoreError> {
-    Ok(
-        feature_level::of_namespace(store)? >= feature_level::WIDE_ERASURES
-            && heads_of(store, object).next().transpose()?.is_none(),
-    )
+    Ok(heads_of(store, object).next().transpose()?.is_none())
 }
 
 /// The shards that the erasure under way waits for, and then the locked objects.

@@ -114,7 +114,6 @@ impl Destructions {
                     break;
                 }
             }
-            self.core.note_level().await?;
             let sealed = self.core.keyring.seal_target((number, first), &part);
             self.propose_destruction(DestructionCommand::List(ListCommand::Seal {
                 number,

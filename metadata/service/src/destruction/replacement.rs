@@ -1,6 +1,7 @@
 //! Seals the rows that take the place of an object version with an erased record.
 
 use super::Destructions;
+use crate::objects::write::take_purpose;
 use bytes::Bytes;
 use messages::metadata::{CommitObject, Erasure, MetadataError, WallTime};
 use metadata_core::errors::report_damaged;
@@ -50,7 +51,7 @@ impl Destructions {
         ranges: Vec<(u64, u64)>,
     ) -> Result<WallTime, MetadataError> {
         let replace = |mut request: CommitObject| async move {
-            self.objects.take_purpose(&mut request.attributes).await?;
+            take_purpose(&mut request.attributes);
             let (bucket, key) = (request.bucket, request.key.clone());
             let shard = RewrittenShard {
                 ranges,
@@ -86,7 +87,7 @@ impl Destructions {
         if is_done {
             return Ok(());
         }
-        // Gateways of feature level 8 give the shard no ETag.
+        // A shard needs an ETag.
         let is_whole = shard.as_ref().is_none_or(|it| !it.etag.is_empty());
         let (due, head) = (due.filter(|_| is_ready && is_whole)).ok_or(TransferRefusal::NotDue)?;
         let kek_version = match &shard {

@@ -6,7 +6,6 @@ use messages::metadata::{MetadataError, PendingRewrite, ShardVerdict};
 use messages::takedown::WaitingShards;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{EraseStep, TransferCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::erasure::key_timeline::KeyTimeline;
 use metadata_state::queries::erasure::queue::{self, Queued, due_erasure, ready};
 use metadata_state::queries::past_states::kept_states;
@@ -66,9 +65,6 @@ impl Destructions {
         key: ObjectKey,
         last: Option<ShardVerdict>,
     ) -> Result<Option<PendingRewrite>, MetadataError> {
-        self.core
-            .require_level(feature_level::EXACT_ERASURES)
-            .await?;
         let row_key = (bucket, key);
         if let Some(verdict) = last {
             self.judge(row_key.clone(), verdict).await?;
@@ -153,8 +149,7 @@ fn find_pending(
                 dataset: None,
                 other_members: queue::other_members(store)?,
                 is_rewritten: row.is_rewritten,
-                at: (feature_level::of_namespace(store)? >= feature_level::TAKEDOWN_LISTS)
-                    .then_some(due.at),
+                at: Some(due.at),
             };
             return Ok(Some((pending, place(store, key, version, is_in_bucket)?)));
         }

@@ -7,7 +7,6 @@ use crate::transfers::sent_copies::UnseenCopy;
 use messages::destruction::DestructionTarget;
 use messages::metadata::{MetadataError, WallTime};
 use messages::takedown::PAGE_ENTRIES;
-use metadata_state::feature_level;
 use metadata_state::queries::copies::is_alive;
 use metadata_state::queries::erasure::targets::targets_from;
 use metadata_state::queries::ring_seals::open_destruction;
@@ -94,8 +93,7 @@ impl Destructions {
 
 fn page(store: &Store, first: u32) -> Result<Page, StoreError> {
     let (mut records, mut next) = (Vec::new(), None);
-    let has_sent = feature_level::of_namespace(store)? >= feature_level::WIDE_ERASURES
-        && EXPORTS.scan(store, &[]).next().transpose()?.is_some();
+    let has_sent = EXPORTS.scan(store, &[]).next().transpose()?.is_some();
     let Some((number, row)) = open_destruction(store)?.filter(|_| has_sent) else {
         return Ok((records, next));
     };

@@ -14,7 +14,6 @@ use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
 use metadata_core::keyring::targets::DestroyedTarget;
 use metadata_state::command::{Command, DeleteTarget, DestructionCommand, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, dead_records};
 use metadata_state::queries::deletion_plan;
 use metadata_state::store::{Store, StoreError};
@@ -144,7 +143,6 @@ impl Destructions {
             if is_exact {
                 self.add_remains(at, &state.remains, &mut destroyed).await?;
             }
-            self.core.note_level().await?;
             let seal = DestructionCommand::SealTarget {
                 number: at.0,
                 index: at.1,
@@ -226,9 +224,6 @@ pub(super) fn unsealed_targets(
     row: &DestructionRow,
 ) -> Result<Vec<UnsealedTarget>, StoreError> {
     let mut unsealed = Vec::new();
-    if feature_level::of_cluster(store)? < feature_level::SEALED_TARGETS {
-        return Ok(unsealed);
-    }
     let is_deleted = row.is_deleted();
     for destruction in DESTRUCTIONS.entries(store, &[]) {
         let (of, destruction) = destruction?;

@@ -8,7 +8,6 @@ use metadata_state::apply::MAX_GROUPS;
 use metadata_state::command::{
     ClusterCommand, Command, GroupSummary, MAX_COMMAND_BYTES, NamespaceCommand,
 };
-use metadata_state::feature_level;
 use metadata_state::placement::fallback_profile;
 use metadata_state::placement::group_planner::{self, NewGroups, PlanError};
 use metadata_state::placement::racks::Racks;
@@ -72,15 +71,8 @@ impl Fleet {
     /// Admits a disk under its stamped id. Admitting it again changes nothing.
     ///
     /// # Errors
-    /// When the id was not reserved, or belongs to another disk, the feature level is too low for its class, or the
-    /// service does not answer.
+    /// When the id was not reserved, or belongs to another disk, or the service does not answer.
     pub async fn admit_disk(&self, disk: Disk) -> Result<(), MetadataError> {
-        // Servers of earlier builds take every disk for one of the class of the first group.
-        if disk.class != DiskClass::Flash {
-            self.core
-                .require_level(feature_level::STORAGE_CLASSES)
-                .await?;
-        }
         let command = Command::Cluster(ClusterCommand::AdmitDisk { disk });
         self.core.propose(command).await.map(drop)
     }
@@ -164,12 +156,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// Does nothing below the level of fallback profiles, since servers of earlier builds could not handle such chunks.
     async fn create_fallback(&self, profile: Profile) -> Result<(), MetadataError> {
-        let level = self.core.read(feature_level::of_namespace).await?;
-        if level < feature_level::FALLBACK_PROFILES {
-            return Ok(());
-        }
         let disks = self.usable_disks().await?;
         let groups = self.all_groups().await?;
         let racks = self.core.read(Racks::read).await?;
@@ -184,7 +171,6 @@ impl Fleet {
         for part in new.groups.chunks(groups_per_command(new.profile)) {
             let groups = self.number_groups(new.profile, part).await?;
             self.announce(groups.iter().map(summary).collect()).await?;
-            // Earlier builds lay out a fallback profile again unless it is marked.
             let completes = Some(new.profile);
             self.core
                 .propose_cluster_change(ClusterCommand::CreateGroups { groups, completes })

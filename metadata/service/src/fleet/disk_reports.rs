@@ -8,7 +8,7 @@ use super::placement_index::PlacementIndex;
 use messages::admin::SlotMoveBlocker;
 use messages::upkeep::MoveTask;
 use metadata_state::placement::disk_weights::DiskWeights;
-use metadata_state::placement::move_planner::{self, BlockReason, SlotLayout};
+use metadata_state::placement::move_planner::{self, BlockReason, MoveRules, SlotLayout};
 use metadata_state::placement::racks::Racks;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BALANCING, DRAINS, REPLACEMENTS};
@@ -203,7 +203,7 @@ impl DiskReports {
         } = self.takers(&wanted.takers);
         let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
         let layout = wanted.layout(placement, &ready, &nobody, &weights);
-        let rules = wanted.rules.for_operators();
+        let rules = MoveRules::EXACT;
         let drains = move_planner::count_blocked_slots(&layout, rules, &full, &silent).into_iter();
         let drains = drains.map(|((disk, wait), slots)| {
             let why = match wait {

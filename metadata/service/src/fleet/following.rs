@@ -1,4 +1,4 @@
-//! Lets the layout follow the cluster, from feature level 8 on.
+//! Lets the layout follow the cluster.
 //!
 //! | what | begins when |
 //! | --- | --- |
@@ -14,7 +14,6 @@ use super::placement_index::PlacementIndex;
 use messages::metadata::MetadataError;
 use metadata_state::apply::{MAX_GROUPS, is_removable_group};
 use metadata_state::command::Command;
-use metadata_state::feature_level;
 use metadata_state::placement::disk_weights::{DiskWeights, is_fallback};
 use metadata_state::placement::group_growth::{plan_growth, plan_missing_fallback, plan_surplus};
 use metadata_state::placement::move_planner::{self, MoveRules, PlannedMove, SlotLayout};
@@ -39,8 +38,6 @@ const SIZES_WITHIN: Duration = Duration::from_secs(15);
 /// What the rows allow the layout to do by itself.
 #[derive(Default)]
 pub(super) struct LayoutRules {
-    /// Whether the feature level is high enough.
-    pub(super) follows: bool,
     pub(super) stopped: bool,
     /// Old disks could not give up what has moved.
     deletions_held: bool,
@@ -54,7 +51,6 @@ impl LayoutRules {
         let mut profiles: Vec<Profile> = profiles.collect::<Result<_, StoreError>>()?;
         profiles.retain(|profile| !is_fallback(*profile));
         Ok(Self {
-            follows: feature_level::of_cluster(store)? >= feature_level::AUTOMATIC_LAYOUT,
             stopped: BALANCING_STOPPED.contains(store, &())?,
             deletions_held: DELETION_HOLD.contains(store, &())?,
             profiles,
@@ -62,15 +58,7 @@ impl LayoutRules {
     }
 
     fn moves_slots(&self) -> bool {
-        self.follows && !self.stopped && !self.deletions_held
-    }
-
-    /// The rules for what an operator asks for. Below level 8, nothing would undo a last resort.
-    pub(super) fn for_operators(&self) -> MoveRules {
-        MoveRules {
-            last_resort: self.follows,
-            ..MoveRules::EXACT
-        }
+        !self.stopped && !self.deletions_held
     }
 }
 
@@ -190,9 +178,6 @@ impl DiskReports {
 impl Fleet {
     /// Notes what has changed in the cluster, completes `wanted` with that, and adds the groups that are missing.
     pub(super) async fn follow_cluster(&self, placement: &PlacementIndex, wanted: &mut MoveGoals) {
-        if !wanted.rules.follows {
-            return;
-        }
         let (ready, heard, calm) = {
             let mut reports = self.disk_reports.lock();
             let takers = reports.takers(&wanted.takers);
@@ -253,9 +238,6 @@ impl Fleet {
         if groups.is_empty() {
             return Ok(());
         }
-        self.core
-            .require_level(feature_level::TEMPORARY_FALLBACK)
-            .await?;
         // Disks look for orphans only in the groups of the table.
         let Some(bytes) = self
             .disk_reports
@@ -310,9 +292,9 @@ impl Fleet {
         let is_new = reports
             .leads_since
             .is_some_and(|since| since.elapsed() < SIZES_WITHIN);
-        match bytes.filter(|_| wanted.rules.follows) {
+        match bytes {
             Some(bytes) => weights = weights.with_slot_bytes(bytes, reports.usual_capacity()),
-            None if wanted.balance && wanted.rules.follows && is_new => return None,
+            None if wanted.balance && is_new => return None,
             None => {}
         }
         let settled = reports.layout.settled.as_ref();
@@ -321,8 +303,8 @@ impl Fleet {
         drop(reports);
         let (balanced, rules) = match is_automatic && !is_settled {
             true => (&calm, MoveRules::AUTOMATIC),
-            false if wanted.balance => (&heard, wanted.rules.for_operators()),
-            false => (&nobody, wanted.rules.for_operators()),
+            false if wanted.balance => (&heard, MoveRules::EXACT),
+            false => (&nobody, MoveRules::EXACT),
         };
         let has_slots = |disk: &DiskId| !placement.slots_of(*disk).is_empty();
         if balanced.is_empty() && !wanted.drained.iter().any(has_slots) {

@@ -17,7 +17,6 @@ use messages::metadata::MetadataError;
 use messages::recovery::GiveUpStep;
 use metadata_core::Core;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::versions::VersionCursor;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
@@ -87,7 +86,6 @@ impl Fleet {
         (by, objects): (u64, u64),
         after: Option<(BucketId, ObjectKey)>,
     ) -> Result<GiveUpStep, MetadataError> {
-        self.core.require_level(feature_level::GIVING_UP).await?;
         let disks = self.all_disks(disks).await?;
         let approval = |command| {
             self.core

@@ -13,7 +13,6 @@ use super::repair_tally::{RepairTally, TallyBuilder};
 use messages::metadata::MetadataError;
 use messages::upkeep::ClusterHealth;
 use metadata_core::run_to_completion;
-use metadata_state::feature_level;
 use metadata_state::placement::racks::Racks;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::BLOBS;
@@ -39,19 +38,11 @@ impl Fleet {
     ) -> Result<ClusterHealth, MetadataError> {
         let slow = self.slow_tally.lock().clone();
         let (tally, is_recounting) = match slow {
-            // Earlier builds would take the last count for the present one.
-            Some(last)
-                if self
-                    .core
-                    .has_reached_level(feature_level::SLOW_RECOUNTS)
-                    .await? =>
-            {
-                match timeout(SLOW, self.tally()).await {
-                    Ok(tally) => (tally?, false),
-                    Err(_) => (last, true),
-                }
-            }
-            _ => (self.tally().await?, false),
+            Some(last) => match timeout(SLOW, self.tally()).await {
+                Ok(tally) => (tally?, false),
+                Err(_) => (last, true),
+            },
+            None => (self.tally().await?, false),
         };
         let mut away = named.clone();
         let health = self.read_placed(move |store, placement| {

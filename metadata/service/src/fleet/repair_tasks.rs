@@ -67,9 +67,6 @@ impl Fleet {
     /// a move can leave it behind. Then commits would record the slot as missing for ever, and no report about it would
     /// count.
     async fn catch_up(&self, behind: Vec<EndMove>) {
-        if behind.is_empty() || self.require_slot_moves().await.is_err() {
-            return;
-        }
         for moves in behind.chunks(MAX_MOVES) {
             let moves = moves.to_vec();
             if let Err(error) = self

@@ -5,7 +5,6 @@ use super::disks_of_servers::disks_of_removed_servers;
 use messages::admin::DiskSlots;
 use messages::metadata::MetadataError;
 use metadata_state::command::{ClusterCommand, Command};
-use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::tables::DELETION_HOLD;
 use types::id::{DiskId, NodeId};
@@ -60,7 +59,6 @@ impl Fleet {
     /// # Errors
     /// When there is no such server, the name is too long, or the service does not answer.
     pub async fn set_rack(&self, node: NodeId, rack: Option<String>) -> Result<(), MetadataError> {
-        self.core.require_level(feature_level::RACKS).await?;
         let set = ClusterCommand::SetRack { node, rack };
         self.core.propose(Command::Cluster(set)).await.map(drop)
     }
@@ -68,13 +66,8 @@ impl Fleet {
     /// Assigns a disk of a revoked server to another server.
     ///
     /// # Errors
-    /// When its server was not revoked, there is no such disk or server, the feature level is too low, or the service
-    /// does not answer.
+    /// When its server was not revoked, there is no such disk or server, or the service does not answer.
     pub async fn adopt_disk(&self, disk: DiskId, node: NodeId) -> Result<(), MetadataError> {
-        // A server of an earlier build could no longer read the log.
-        if self.core.read(feature_level::of_cluster).await? < feature_level::SERVER_REMOVAL {
-            return Err(Refusal::LevelTooLow.into());
-        }
         let adopt = Command::Cluster(ClusterCommand::AdoptDisk { disk, node });
         match self.core.propose_raw(adopt).await? {
             Reply::Refused(Refusal::DiskInUse) => {

@@ -25,7 +25,6 @@ use metadata_state::apply::MAX_MOVES;
 use metadata_state::command::{
     BeginMove, ClusterCommand, Command, EndMove, GroupSummary, NamespaceCommand,
 };
-use metadata_state::feature_level;
 use metadata_state::placement::disk_weights::DiskWeights;
 use metadata_state::placement::move_planner::{self, MoveRules, PlannedMove};
 use metadata_state::placement::rack_outage::dispensable_racks;
@@ -92,8 +91,8 @@ fn read_wanted(
     let idle = drains.all(|row| row.is_ok_and(|(_, drain)| drain.removed))
         && !BALANCING.contains(store, &())?
         && placement.moving.is_empty()
-        && (!looks || feature_level::of_cluster(store)? < feature_level::AUTOMATIC_LAYOUT)
-        && (dying.is_empty() || feature_level::of_cluster(store)? < feature_level::SLOT_MOVES);
+        && !looks
+        && dying.is_empty();
     if idle {
         return Ok(None);
     }
@@ -341,10 +340,8 @@ impl Fleet {
     /// Begins to move all slots of a disk to others, or stops it.
     ///
     /// # Errors
-    /// When others have no room for them, the disk is unknown, the feature level is too low, or the service does not
-    /// answer.
+    /// When others have no room for them, the disk is unknown, or the service does not answer.
     pub async fn drain_disk(&self, disk: DiskId, drain: bool) -> Result<(), MetadataError> {
-        self.require_slot_moves().await?;
         if drain {
             // Slots that cannot leave a dying disk do not matter here.
             let read = |store: &Store, placement: &PlacementIndex| {
@@ -356,17 +353,10 @@ impl Fleet {
             wanted.takers.remove(&disk);
             let (nobody, weights) = (BTreeSet::new(), DiskWeights::default());
             let layout = wanted.layout(&placement, &wanted.takers, &nobody, &weights);
-            let stuck = |rules| move_planner::find_stuck_group(&layout, rules);
-            if stuck(wanted.rules.for_operators()).is_some() {
-                let remedy = match stuck(MoveRules::EXACT) {
-                    Some(_) => {
-                        "add a disk to its server, or to a server and a rack that its groups do not use"
-                    }
-                    None => {
-                        "add a disk, or let servers take several shards of a chunk with: strongroom metadata raise"
-                    }
-                };
-                let text = format!("the other disks cannot take all slots of {disk}: {remedy}");
+            if move_planner::find_stuck_group(&layout, MoveRules::EXACT).is_some() {
+                let text = format!(
+                    "the other disks cannot take all slots of {disk}: add a disk to its server, or to a server and a rack that its groups do not use"
+                );
                 return Err(MetadataError::DisksUnchanged(text));
             }
         }
@@ -385,7 +375,6 @@ impl Fleet {
     /// # Errors
     /// When it has slots, is not drained or is still replacing a disk, or the service does not answer.
     pub async fn remove_disk(&self, disk: DiskId) -> Result<(), MetadataError> {
-        self.require_slot_moves().await?;
         self.refuse_while_held().await?;
         self.refuse_successor(disk).await?;
         if self.is_healed(disk).await? {
@@ -407,13 +396,11 @@ impl Fleet {
     /// stops it, and what the cluster would do by itself, until it is begun again.
     ///
     /// # Errors
-    /// When the feature level is too low, or the service does not answer.
+    /// When the service does not answer.
     pub async fn balance(&self, on: bool) -> Result<(), MetadataError> {
-        self.require_slot_moves().await?;
-        let level = self.core.read(feature_level::of_cluster).await?;
-        let command = match !on && level >= feature_level::AUTOMATIC_LAYOUT {
-            true => ClusterCommand::StopBalancing,
-            false => ClusterCommand::Balance { on },
+        let command = match on {
+            true => ClusterCommand::Balance { on },
+            false => ClusterCommand::StopBalancing,
         };
         self.core.propose_cluster_change(command).await
     }
@@ -451,13 +438,5 @@ impl Fleet {
             profiles: wanted.rules.profiles,
             dispensable_racks,
         })
-    }
-
-    pub(super) async fn require_slot_moves(&self) -> Result<(), MetadataError> {
-        // A server of an earlier build could no longer read the log.
-        match self.core.read(feature_level::of_cluster).await? < feature_level::SLOT_MOVES {
-            true => Err(Refusal::LevelTooLow.into()),
-            false => Ok(()),
-        }
     }
 }

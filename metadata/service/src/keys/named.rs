@@ -66,7 +66,6 @@ impl Keys {
             return Err(MetadataError::Malformed(text));
         }
         crate::limits::bounded_label(&new.label)?;
-        self.core.note_level().await?;
         let key = OutsideKey::new(*seal::key::random_data_key().expose());
         let context = NamedKeyContext {
             name: &new.name,

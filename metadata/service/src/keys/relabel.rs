@@ -7,7 +7,6 @@ use messages::labels::{Relabel, Relabelled};
 use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, RelabelBucket};
-use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use types::Label;
 use types::id::BucketId;
@@ -40,8 +39,6 @@ impl Keys {
     /// When the label is not allowed, or the service does not answer.
     pub async fn relabel(&self, by: u64, change: Relabel) -> Result<Relabelled, MetadataError> {
         bounded_label(&change.to)?;
-        // A server of an earlier build could no longer read the log.
-        self.core.require_level(feature_level::RELABELLING).await?;
         let bucket = change.bucket;
         let relabel = RelabelBucket {
             by,

@@ -1,6 +1,6 @@
 //! One walk over a bucket's rows, which seals those under old keys again.
 //!
-//! From feature level 8 on, its position is recorded after every round, and a new leader goes on from there. The pages
+//! Its position is recorded after every round, and a new leader goes on from there. The pages
 //! after that position may have been sealed again already. The walk then finds nothing in them, which is true.
 //!
 //! A walk is proof enough, because rows under a retired key only become fewer. A count would cost each commit a row. Uploads
@@ -14,7 +14,6 @@ use metadata_core::errors::report_damaged;
 use metadata_core::keyring::{BucketKey, Resealer};
 use metadata_core::rows::versions;
 use metadata_state::command::{Command, NamespaceCommand, ResealRows, ResealedRow};
-use metadata_state::feature_level;
 use metadata_state::queries::stale_rows::{self, ResealPosition};
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
@@ -24,9 +23,9 @@ use std::sync::Arc;
 use types::id::BucketId;
 
 pub(super) struct ResealWalk {
-    pub(super) bucket: BucketId,
+    bucket: BucketId,
     /// As of the end of the last round.
-    pub(super) row: ResealWalkRow,
+    row: ResealWalkRow,
     key: Arc<BucketKey>,
     resealer: Resealer,
     at: Option<ResealPosition>,
@@ -93,11 +92,8 @@ impl ResealWalk {
             let (stale, unreadable) = (walk.stale, walk.unreadable);
             tracing::info!(%bucket, stale, unreadable, "the rows of a bucket were looked through for old keys");
         }
-        if core.read(feature_level::of_namespace).await? >= feature_level::RESEAL_WALKS {
-            let note = NamespaceCommand::NoteResealWalk { bucket, walk };
-            core.propose(Command::Namespace(note)).await?;
-        }
-        Ok(())
+        let note = NamespaceCommand::NoteResealWalk { bucket, walk };
+        core.propose(Command::Namespace(note)).await.map(drop)
     }
 
     /// Returns where the walk goes on.

@@ -25,17 +25,14 @@ use metadata_core::rows::versions;
 use metadata_core::{DELETIONS_HELD, Pace};
 use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::time::cluster_time_ms;
-use metadata_state::reply::Refusal;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     BUCKETS, BucketRow, KEKS, NAMESPACE_COUNTERS, NamespaceIdKind, PAST_VERSIONS, RESEAL_WALKS,
     REVISION, ResealWalkRow, SWEEPS, SweepKind, TableKey,
 };
 use seal::wrap;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use types::id::BucketId;
@@ -55,8 +52,6 @@ pub(super) struct KeyRotation {
     /// Why a rotation could not go on at the last look.
     obstacle: Option<&'static str>,
     walker: Walker<ResealWalk>,
-    /// The walks that have ended under this leader. Below feature level 8 the rows do not have them.
-    walked: BTreeMap<BucketId, ResealWalkRow>,
 }
 
 /// The next step for a bucket.
@@ -77,13 +72,8 @@ impl Job<Keys> for KeyRotation {
             }
             keys.begin_due(self).await?;
         }
-        let walks = Resealing {
-            keys,
-            walked: &self.walked,
-        };
-        let ended = self.walker.round(&walks, turn.deadline()).await;
-        self.walked
-            .extend(ended.into_iter().map(|walk| (walk.bucket, walk.row)));
+        let walks = Resealing { keys };
+        self.walker.round(&walks, turn.deadline()).await;
         self.walker.report_failure(turn);
         if !self.walker.is_busy() {
             return Ok(self.obstacle.map_or(Outcome::Idle, Outcome::waiting));
@@ -98,7 +88,6 @@ impl Job<Keys> for KeyRotation {
 
 struct Resealing<'a> {
     keys: &'a Keys,
-    walked: &'a BTreeMap<BucketId, ResealWalkRow>,
 }
 
 impl Walks for Resealing<'_> {
@@ -113,15 +102,12 @@ impl Walks for Resealing<'_> {
         if last.is_some() {
             return Ok(last);
         }
-        let (walked, wraps_ms) = (
-            self.walked.get(&bucket).cloned(),
-            self.keys.old_keys_last_ms(),
-        );
+        let wraps_ms = self.keys.old_keys_last_ms();
         let due = self.keys.core.read(move |store| {
             let Some(row) = BUCKETS.get(store, &bucket)? else {
                 return Ok(None);
             };
-            let step = due_of(store, &row, walked.as_ref(), wraps_ms)?;
+            let step = due_of(store, &row, wraps_ms)?;
             Ok(Some((row, step)))
         });
         match due.await? {
@@ -151,10 +137,6 @@ impl Keys {
         bucket: BucketId,
         from: u32,
     ) -> Result<BucketKeyVersions, MetadataError> {
-        // A server of an earlier build could no longer read the log.
-        if self.core.read(feature_level::of_namespace).await? < feature_level::KEY_ROTATION {
-            return Err(Refusal::LevelTooLow.into());
-        }
         let known = self
             .core
             .read(move |store| key_versions(store, bucket))
@@ -178,7 +160,6 @@ impl Keys {
     pub(super) async fn install_next(&self, bucket: BucketId) -> Result<u32, MetadataError> {
         let last = self.core.read(move |store| versions(store, bucket)).await?;
         let version = last.last().copied().unwrap_or(0) + 1;
-        self.core.note_level().await?;
         let install = ClusterCommand::InstallKek {
             bucket,
             version,
@@ -204,10 +185,10 @@ impl Keys {
     }
 
     async fn begin_due(&self, rekeying: &mut KeyRotation) -> Result<(), MetadataError> {
-        let (walked, wraps_ms) = (rekeying.walked.clone(), self.old_keys_last_ms());
+        let wraps_ms = self.old_keys_last_ms();
         let due = self
             .core
-            .read(move |store| due_steps(store, &walked, wraps_ms))
+            .read(move |store| due_steps(store, wraps_ms))
             .await?;
         let to_walk = due
             .iter()
@@ -227,10 +208,7 @@ impl Keys {
                 }
                 RotationStep::Walk { .. } => {}
                 RotationStep::Wait(reason) => rekeying.obstacle = Some(reason),
-                RotationStep::Destroy { before } => {
-                    self.destroy_before(bucket, before).await?;
-                    rekeying.walked.remove(&bucket);
-                }
+                RotationStep::Destroy { before } => self.destroy_before(bucket, before).await?,
             }
         }
         Ok(())
@@ -288,7 +266,7 @@ fn worn_keys(store: &Store, after: u64) -> Result<Option<Vec<(BucketId, u32)>>, 
     let blobs = NAMESPACE_COUNTERS.get(store, &NamespaceIdKind::Blob)?;
     let changes = REVISION.get(store, &())?;
     let sealed = blobs.unwrap_or(0).saturating_add(changes.unwrap_or(0));
-    if feature_level::of_namespace(store)? < feature_level::SEALED_APART || sealed < after {
+    if sealed < after {
         return Ok(None);
     }
     let mut worn = Vec::new();
@@ -307,11 +285,7 @@ fn worn_keys(store: &Store, after: u64) -> Result<Option<Vec<(BucketId, u32)>>, 
 }
 
 /// The steps that are due for all buckets with old versions of their key.
-fn due_steps(
-    store: &Store,
-    walked: &BTreeMap<BucketId, ResealWalkRow>,
-    wraps_ms: u64,
-) -> Result<Vec<(BucketId, RotationStep)>, StoreError> {
+fn due_steps(store: &Store, wraps_ms: u64) -> Result<Vec<(BucketId, RotationStep)>, StoreError> {
     let mut due = Vec::new();
     let mut last = None;
     for row in KEKS.entries(store, &[]) {
@@ -324,18 +298,13 @@ fn due_steps(
             continue;
         };
         if version < row.kek_version {
-            due.push((bucket, due_of(store, &row, walked.get(&bucket), wraps_ms)?));
+            due.push((bucket, due_of(store, &row, wraps_ms)?));
         }
     }
     Ok(due)
 }
 
-fn due_of(
-    store: &Store,
-    row: &BucketRow,
-    walked: Option<&ResealWalkRow>,
-    wraps_ms: u64,
-) -> Result<RotationStep, StoreError> {
+fn due_of(store: &Store, row: &BucketRow, wraps_ms: u64) -> Result<RotationStep, StoreError> {
     use RotationStep::{Destroy, Retire, Wait, Walk};
     let now_ms = cluster_time_ms(store)?;
     if row.live_keks.len() > 1 {
@@ -345,7 +314,7 @@ fn due_of(
         return Ok(rotated_by_ms.map_or(wait, |rotated_by_ms| Retire { rotated_by_ms }));
     }
     let before = row.kek_version;
-    let last = RESEAL_WALKS.get(store, &row.bucket.id)?.or(walked.cloned());
+    let last = RESEAL_WALKS.get(store, &row.bucket.id)?;
     let last = last.filter(|last| last.kek_version == before);
     Ok(match last.as_ref().filter(|last| last.position.is_none()) {
         Some(ended) if ended.stale == 0 => {

@@ -30,10 +30,6 @@ impl Registrar {
         &self,
         node: NodeId,
     ) -> Result<AddMemberProgress, MetadataError> {
-        self.server()
-            .core
-            .require_level(feature_level::READERS)
-            .await?;
         let row = self.row(node).await?;
         let (is_noted, address) = (row.reader, member_address(node, row)?);
         let members = self.node().members();
@@ -52,11 +48,11 @@ impl Registrar {
         added.map_err(membership_error)
     }
 
-    /// `None` while servers of earlier builds may be members. Their caches lag behind their rows.
+    /// `None` while this server's rows are below the level at which it serves.
     pub(crate) fn read_offer(&self) -> Option<ReadOffer> {
         let level = self.member.applied(feature_level::of_cluster).ok()?;
         let server = &self.member.server;
-        (level >= feature_level::READERS).then(|| ReadOffer {
+        (level >= feature_level::SERVED).then(|| ReadOffer {
             busy: server.core.load.is_busy(),
             audited: server.core.is_audited() && server.audit.has_trail(),
             reclaim_after_ms: server.core.settings.millis(Setting::RECLAIM_AFTER),

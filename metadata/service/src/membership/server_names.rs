@@ -3,7 +3,6 @@
 use super::{Registrar, membership_error};
 use messages::metadata::MetadataError;
 use metadata_state::command::ClusterCommand;
-use metadata_state::feature_level;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{NODES, SERVER_NAMES};
 use types::server_names::{NamedServer, SERVER_NAME_RULE, ServerNames, is_server_name};
@@ -19,23 +18,11 @@ impl Registrar {
         node: NodeId,
         address: HostAddress,
     ) -> Result<(), MetadataError> {
-        let is_member = self.node().membership().1.contains_key(&node.get());
-        match self
-            .server()
-            .core
-            .require_level(feature_level::MOVED_SERVERS)
-            .await
-        {
-            // Operators have to reach the members before they can raise the level.
-            Err(MetadataError::LevelTooLow(_)) if is_member => {}
-            allowed => {
-                allowed?;
-                let address = address.to_string();
-                self.member
-                    .propose(ClusterCommand::SetAddress { node, address })
-                    .await?;
-            }
-        }
+        let moved = ClusterCommand::SetAddress {
+            node,
+            address: address.to_string(),
+        };
+        self.member.propose(moved).await?;
         let set = self.node().set_addresses([(node, address)].into()).await;
         set.map_err(membership_error)
     }
@@ -49,10 +36,6 @@ impl Registrar {
         if name.as_deref().is_some_and(|name| !is_server_name(name)) {
             return Err(MetadataError::Malformed(SERVER_NAME_RULE.to_owned()));
         }
-        self.server()
-            .core
-            .require_level(feature_level::SERVER_NAMES)
-            .await?;
         self.member
             .propose(ClusterCommand::NameServer { node, name })
             .await

@@ -6,9 +6,8 @@ use messages::admin::{NewToken, ServerRole, TOKEN_LIFETIME_SECONDS, TokenInfo, T
 use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::ClusterCommand;
-use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
-use metadata_state::reply::{Refusal, Reply};
+use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::TOKENS;
 use std::time::Duration;
@@ -28,7 +27,7 @@ impl Registrar {
             return Err(MetadataError::Malformed(text));
         }
         if let Some(label) = &label {
-            self.may_bind(label).await?;
+            check_gateway_label(label)?;
         }
         self.confirm_wall().await?;
         let reply = self.member.propose(ClusterCommand::AddToken {
@@ -52,25 +51,21 @@ impl Registrar {
         Ok(NewToken { number, text })
     }
 
-    /// Checks that a gateway may be limited to this label.
-    async fn may_bind(&self, label: &Label) -> Result<(), MetadataError> {
-        // A server of an earlier build would ignore the label, and have other rows.
-        if self.server().read(feature_level::of_cluster).await? < feature_level::GATEWAY_LABELS {
-            return Err(Refusal::LevelTooLow.into());
-        }
-        let ids = label.compartments.len() + label.releasability.len();
-        if ids > MAX_LABEL_IDS {
-            let text = format!(
-                "a label of {ids} compartments and nations; a gateway's may have {MAX_LABEL_IDS}"
-            );
-            return Err(MetadataError::Malformed(text));
-        }
-        Ok(())
-    }
-
     pub(crate) async fn tokens(&self) -> Result<Vec<TokenInfo>, MetadataError> {
         self.server().read(read_tokens).await
     }
+}
+
+/// Checks that a gateway may be limited to this label.
+fn check_gateway_label(label: &Label) -> Result<(), MetadataError> {
+    let ids = label.compartments.len() + label.releasability.len();
+    if ids > MAX_LABEL_IDS {
+        let text = format!(
+            "a label of {ids} compartments and nations; a gateway's may have {MAX_LABEL_IDS}"
+        );
+        return Err(MetadataError::Malformed(text));
+    }
+    Ok(())
 }
 
 fn read_tokens(store: &Store) -> Result<Vec<TokenInfo>, StoreError> {

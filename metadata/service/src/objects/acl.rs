@@ -6,7 +6,6 @@ use crate::limits::bounded_attributes;
 use messages::metadata::{MetadataError, ObjectVersion, SetObjectAcl};
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::tables::HeadRow;
 
 impl Objects {
@@ -15,7 +14,6 @@ impl Objects {
         request: SetObjectAcl,
         version: Option<ObjectVersion>,
     ) -> Result<Option<ObjectVersion>, MetadataError> {
-        self.core.require_level(feature_level::OBJECT_ACLS).await?;
         let bucket = request.bucket;
         let target = WriteTarget {
             request: request.request,

@@ -6,7 +6,6 @@ use messages::metadata::{
     ChangePage, ChangePosition, ChangeScope, ChangedObject, LeftOutReason, ListChanges,
     ListObjects, MetadataError, ObjectState, ObjectVersion, Tags,
 };
-use metadata_state::feature_level;
 use metadata_state::queries::changes::{self, FoundChange};
 use metadata_state::queries::datasets::{find_kept_or_head, storing_bucket, unnamed};
 use metadata_state::queries::listing::RowEntry;
@@ -32,7 +31,6 @@ impl Objects {
         &self,
         request: ListChanges,
     ) -> Result<ChangePage, MetadataError> {
-        self.core.require_level(feature_level::TRANSFERS).await?;
         if !(1..=MAX_ENTRIES).contains(&request.limit) {
             return Err(MetadataError::Malformed(format!(
                 "a page has 1 to {MAX_ENTRIES} changes"
@@ -40,11 +38,6 @@ impl Objects {
         }
         let _under_way = self.core.load.begin(1);
         let scope = request.scope;
-        if scope.is_some() {
-            self.core
-                .require_level(feature_level::GUARDED_MIRRORS)
-                .await?;
-        }
         let (bucket, (found, mut next)) = match (request.since, scope) {
             (None, None | Some(ChangeScope::Export(_))) => self.find_all(request).await?,
             _ => {

@@ -9,7 +9,7 @@ use super::Objects;
 use super::conditional_writes::WriteTarget;
 use super::tags::{self, MAX_TAGS};
 use super::uploads::bounded_part;
-use super::write::{algorithms, copied, received};
+use super::write::{copied, received, take_purpose};
 use crate::limits::bounded_attributes;
 use bytes::Bytes;
 use messages::metadata::{CopyObject, CopyPart, MetadataError, WallTime};
@@ -57,7 +57,6 @@ struct CopyDestination<'a> {
 impl Objects {
     pub(crate) async fn copy_object(&self, request: CopyObject) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
-        self.core.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         self.check_encryption(request.bucket, &request.attributes)
             .await?;
@@ -69,7 +68,7 @@ impl Objects {
         let marks = self
             .marks_for(object, &request.attributes, Some(&request.source))
             .await?;
-        let purpose = self.take_purpose(&mut request.attributes).await?;
+        let purpose = take_purpose(&mut request.attributes);
         let source = copied(&request.source);
         let target = WriteTarget {
             request: request.request,
@@ -169,8 +168,6 @@ impl Objects {
 
     pub(crate) async fn copy_part(&self, request: CopyPart) -> Result<WallTime, MetadataError> {
         bounded_part(request.number, &request.etag, &request.checksums)?;
-        self.require_checksum_level(algorithms(&request.checksums))
-            .await?;
         self.seal_and_copy_part(request).await
     }
 

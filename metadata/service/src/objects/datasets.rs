@@ -4,7 +4,6 @@ use super::Objects;
 use messages::metadata::{Dataset, DropDataset, ListObjects, MetadataError, NameDataset};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::listing::RowPage;
 use metadata_state::queries::transfers::{live_dataset, versions_of_bucket};
 use metadata_state::queries::{datasets, object_list};
@@ -26,7 +25,6 @@ impl Objects {
         &self,
         request: NameDataset,
     ) -> Result<Dataset, MetadataError> {
-        self.core.require_level(feature_level::DATASETS).await?;
         self.propose_dataset(request.bucket, NamespaceCommand::NameDataset(request))
             .await
     }
@@ -47,7 +45,6 @@ impl Objects {
     }
 
     pub(crate) async fn drop_dataset(&self, request: DropDataset) -> Result<(), MetadataError> {
-        self.core.require_level(feature_level::DATASETS).await?;
         let command = NamespaceCommand::DropDataset(request);
         self.core
             .propose(Command::Namespace(command))

@@ -6,7 +6,6 @@ use messages::metadata::{
 };
 use metadata_core::errors::report_damaged;
 use metadata_state::command::{NameDescribedDataset, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_dataset, find_parent};
 use metadata_state::store::Store;
 use metadata_state::tables::{DESCRIPTIONS, DROPPED_DATASETS};
@@ -19,7 +18,6 @@ impl Objects {
         identity: DatasetIdentity,
         mut description: DatasetDescription,
     ) -> Result<Dataset, MetadataError> {
-        self.core.require_level(feature_level::DESCRIPTIONS).await?;
         description
             .check_lengths()
             .map_err(MetadataError::Malformed)?;

@@ -6,7 +6,6 @@ use base64::engine::general_purpose::STANDARD;
 use messages::metadata::{
     DigestAuthor, DigestPage, ListObjects, ListedObject, MetadataError, ObjectDigests, Tags,
 };
-use metadata_state::feature_level;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use metadata_state::tables::HeadRow;
@@ -21,7 +20,6 @@ impl Objects {
         &self,
         request: ListObjects,
     ) -> Result<DigestPage, MetadataError> {
-        self.core.require_level(feature_level::DIGESTS).await?;
         if request.limit > MAX_ENTRIES || request.delimiter.is_some() {
             let text = format!("a page has at most {MAX_ENTRIES} digests, and no delimiter");
             return Err(MetadataError::Malformed(text));

@@ -2,27 +2,20 @@
 
 use super::Objects;
 use messages::metadata::MetadataError;
-use metadata_state::feature_level;
 use metadata_state::tables::{NAMED_KEYS, NamedKeyRow};
 use types::attributes::Attributes;
 use types::encryption::ObjectEncryption;
 use types::id::BucketId;
 
 impl Objects {
-    /// Refuses another key while the feature level allows builds that do not know such keys.
-    ///
-    /// Also refuses a named key whose label the bucket no longer covers. Gateways still get that key, for the objects
+    /// Refuses a named key whose label the bucket no longer covers. Gateways still get that key, for the objects
     /// from before the bucket was lowered.
     pub(super) async fn check_encryption(
         &self,
         bucket: BucketId,
         attributes: &Attributes,
     ) -> Result<(), MetadataError> {
-        let Some(encryption) = &attributes.encryption else {
-            return Ok(());
-        };
-        self.core.require_level(feature_level::OTHER_KEYS).await?;
-        let ObjectEncryption::Named(used) = encryption else {
+        let Some(ObjectEncryption::Named(used)) = &attributes.encryption else {
             return Ok(());
         };
         let row = self.core.bucket_row(bucket).await?;

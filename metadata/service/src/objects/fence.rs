@@ -9,9 +9,7 @@
 //! What always holds: the answer `BucketChanged` leaves no record and no key. Any other refusal by this service means
 //! that the fence has held.
 
-use super::Objects;
 use messages::metadata::{BucketFence, Lookup, MetadataError};
-use metadata_state::feature_level;
 use metadata_state::queries::buckets::is_outdated;
 use metadata_state::store::{Store, StoreError};
 use types::BucketId;
@@ -41,19 +39,5 @@ impl<'s> FenceCheck<'s> {
             self.held = fenced;
         }
         locate()
-    }
-}
-
-impl Objects {
-    /// Refuses a fence while `apply` would ignore it. The gateway then looks the bucket up, and commits without one.
-    pub(super) async fn require_fence_level(&self) -> Result<(), MetadataError> {
-        match self
-            .core
-            .has_reached_level(feature_level::BUCKET_FENCES)
-            .await?
-        {
-            true => Ok(()),
-            false => Err(MetadataError::BucketChanged),
-        }
     }
 }

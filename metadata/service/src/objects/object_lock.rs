@@ -19,7 +19,6 @@ use metadata_core::ClockReading;
 use metadata_raft::time::millis;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, Command, DeleteVersion, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::tables::{BUCKETS, CLOCK, HeadRow, LockRow, RetentionRow};
 use std::future::ready;
@@ -43,7 +42,6 @@ impl Objects {
         &self,
         request: CreateBucket,
     ) -> Result<Bucket, MetadataError> {
-        self.core.require_level(feature_level::OBJECT_LOCK).await?;
         self.create_bucket_with(request, true).await
     }
 
@@ -51,7 +49,6 @@ impl Objects {
         &self,
         request: SetBucketLock,
     ) -> Result<(), MetadataError> {
-        self.core.require_level(feature_level::OBJECT_LOCK).await?;
         let command = NamespaceCommand::SetBucketLock(request);
         self.core
             .propose(Command::Namespace(command))
@@ -130,8 +127,7 @@ impl Objects {
         }
     }
 
-    /// Refuses unless a bucket has an object lock. That also proves the feature level, because neither is ever lost:
-    /// servers of earlier builds would ignore a lock in a command that they know.
+    /// Refuses unless a bucket has an object lock.
     async fn require_lock(&self, bucket: BucketId) -> Result<(), MetadataError> {
         if self.core.bucket_row(bucket).await?.bucket.lock.is_some() {
             return Ok(());

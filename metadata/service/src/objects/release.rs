@@ -3,14 +3,11 @@
 use super::Objects;
 use messages::metadata::MetadataError;
 use metadata_state::command::{Command, NamespaceCommand};
-use metadata_state::feature_level;
 use types::id::BucketId;
 
 impl Objects {
     /// The caller has checked that the owner or an operator asks.
     pub(crate) async fn release_bucket(&self, bucket: BucketId) -> Result<(), MetadataError> {
-        // A server of an earlier build could no longer read the log.
-        self.core.require_level(feature_level::CLOSINGS).await?;
         let release = NamespaceCommand::ReleaseBucket { bucket };
         self.core.propose(Command::Namespace(release)).await?;
         tracing::warn!(%bucket, "a bucket is released: its policy and access control lists count again");

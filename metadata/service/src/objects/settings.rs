@@ -19,18 +19,6 @@ impl Objects {
             let text = format!("a setting of {length} bytes; {MAX_SETTING_BYTES} are allowed");
             return Err(MetadataError::Malformed(text));
         }
-        self.core
-            .require_level(request.kind.feature_level())
-            .await?;
-        if request.if_policy.is_some() || request.with.is_some() {
-            self.core
-                .require_level(SetBucketSetting::CONDITION_LEVEL)
-                .await?;
-        }
-        self.seal_and_set_setting(request).await
-    }
-
-    async fn seal_and_set_setting(&self, request: SetBucketSetting) -> Result<(), MetadataError> {
         let row = self.core.bucket_row(request.bucket).await?;
         let sealer = self
             .core

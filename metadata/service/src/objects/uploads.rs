@@ -6,7 +6,7 @@
 use super::Objects;
 use super::conditional_writes::WriteTarget;
 use super::tags::{self, MAX_TAGS};
-use super::write::{algorithms, committed_place, copied, received};
+use super::write::{committed_place, copied, received, take_purpose};
 use crate::limits::{MAX_OWNER, bounded_attributes, bounded_place};
 use bytes::Bytes;
 use messages::metadata::{
@@ -40,21 +40,18 @@ impl Objects {
         request: CreateUpload,
     ) -> Result<WallTime, MetadataError> {
         bounded_attributes(&request.attributes)?;
-        self.core.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         if request.owner.len() > MAX_OWNER {
             let text = format!("an owner of {} bytes", request.owner.len());
             return Err(MetadataError::Malformed(text));
         }
-        let asked = request.checksum.map(|(algorithm, _)| algorithm);
-        self.require_checksum_level(asked.into_iter()).await?;
         self.check_encryption(request.bucket, &request.attributes)
             .await?;
         self.seal_and_create(request).await
     }
 
     async fn seal_and_create(&self, mut request: CreateUpload) -> Result<WallTime, MetadataError> {
-        let purpose = self.take_purpose(&mut request.attributes).await?;
+        let purpose = take_purpose(&mut request.attributes);
         let row = self.core.bucket_row(request.bucket).await?;
         let sealer = self
             .core
@@ -87,8 +84,6 @@ impl Objects {
     pub(crate) async fn commit_part(&self, request: CommitPart) -> Result<WallTime, MetadataError> {
         bounded_part(request.number, &request.etag, &request.checksums)?;
         bounded_place(&request.place)?;
-        self.require_checksum_level(algorithms(&request.checksums))
-            .await?;
         self.seal_and_commit_part(request).await
     }
 
@@ -173,7 +168,7 @@ impl Objects {
         &self,
         mut request: CompleteUpload,
     ) -> Result<WallTime, MetadataError> {
-        let purpose = self.take_purpose(&mut request.attributes).await?;
+        let purpose = take_purpose(&mut request.attributes);
         let row = self.core.bucket_row(request.bucket).await?;
         let sealer = self
             .core

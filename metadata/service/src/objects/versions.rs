@@ -11,7 +11,6 @@ use metadata_core::errors::unexpected_reply;
 use metadata_core::keyring::BucketKey;
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{Command, DeleteVersion, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use metadata_state::queries::version_list;
@@ -24,19 +23,12 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use types::id::{BucketId, VersionId};
 
-/// Nothing was there, and nothing was created.
-const NOTHING: DeletedObject = DeletedObject {
-    version: None,
-    marker: false,
-};
-
 impl Objects {
     pub(crate) async fn set_versioning(&self, request: SetVersioning) -> Result<(), MetadataError> {
         if request.versioning == Versioning::Unversioned {
             return Err(Refusal::StaysVersioned.into());
         }
         let bucket = request.bucket;
-        // Servers of earlier builds cannot read the command.
         self.core
             .read(move |store| may_keep_versions(store, bucket))
             .await??;
@@ -53,13 +45,6 @@ impl Objects {
         version: Option<ObjectVersion>,
         marker: VersionId,
     ) -> Result<DeletedObject, MetadataError> {
-        if !self.knows_versions(request.bucket).await? {
-            // No bucket keeps versions yet. The only version of an object is the null version.
-            if !matches!(version, Some(ObjectVersion::Id(_))) {
-                self.delete_object(request).await?;
-            }
-            return Ok(NOTHING);
-        }
         let delete = DeleteVersion {
             request: request.request,
             bucket: request.bucket,
@@ -91,18 +76,6 @@ impl Objects {
             Reply::Deleted(deleted) => Ok(deleted),
             _ => Err(unexpected_reply()),
         }
-    }
-
-    /// Whether every server can read commands about versions. A level never falls, so a bucket that keeps versions
-    /// proves it.
-    async fn knows_versions(&self, bucket: BucketId) -> Result<bool, MetadataError> {
-        if let Ok(row) = self.core.bucket_row(bucket).await
-            && row.bucket.versioning != Versioning::Unversioned
-        {
-            return Ok(true);
-        }
-        let level = self.core.read_few(feature_level::of_namespace).await?;
-        Ok(level >= feature_level::VERSIONS)
     }
 
     pub(crate) async fn list_versions(
@@ -155,10 +128,6 @@ fn may_keep_versions(
     store: &Store,
     bucket: BucketId,
 ) -> Result<Result<(), MetadataError>, StoreError> {
-    if feature_level::of_namespace(store)? < feature_level::VERSIONS {
-        let level = feature_level::VERSIONS;
-        return Ok(Err(MetadataError::LevelTooLow(level)));
-    }
     let usage = BUCKET_USAGE.get(store, &bucket)?;
     let is_counted = usage.is_some_and(|row| row.counted.is_none());
     if !is_counted && BUCKETS.contains(store, &bucket)? {

@@ -16,14 +16,13 @@ use metadata_state::command::{
     ClusterCommand, Command, Commit, CommittedLocation, CopiedVersion, Delete, MakeBucket,
     NamespaceCommand,
 };
-use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKET_NAMES, BUCKETS, BucketRow, SESSIONS};
 use seal::wrap::{self, IssueContext, ReferenceContext};
 use std::ops::Range;
-use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, WritePurpose};
+use types::attributes::{Attributes, WritePurpose};
 use types::id::{BlobId, BucketId, LeaseId, NodeId, SessionId};
 use types::secret::DataKey;
 
@@ -202,7 +201,6 @@ impl Objects {
         locked: bool,
     ) -> Result<Bucket, MetadataError> {
         let kek_version = 1;
-        self.core.note_level().await?;
         let install = ClusterCommand::InstallKek {
             bucket,
             version: kek_version,
@@ -249,9 +247,6 @@ impl Objects {
         commit: impl FnOnce(CommitObject) -> F,
     ) -> Result<WallTime, MetadataError> {
         let (bucket, fence) = (request.bucket, request.fence.clone());
-        if fence.is_some() {
-            self.require_fence_level().await?;
-        }
         let committed = match self.check_commit(&request).await {
             Ok(()) => commit(request).await,
             Err(error) => Err(error),
@@ -268,27 +263,10 @@ impl Objects {
 
     async fn check_commit(&self, request: &CommitObject) -> Result<(), MetadataError> {
         bounded_attributes(&request.attributes)?;
-        self.core.require_class_level(&request.attributes).await?;
         tags::bounded(&request.tags, MAX_TAGS)?;
         bounded_place(&request.place)?;
-        self.require_checksum_level(algorithms(&request.attributes.checksums))
-            .await?;
         self.check_encryption(request.bucket, &request.attributes)
             .await
-    }
-
-    /// Takes out what is not stored, and returns why the object is written. Servers of earlier builds could not read the
-    /// command for that.
-    pub(crate) async fn take_purpose(
-        &self,
-        attributes: &mut Attributes,
-    ) -> Result<Option<Box<WritePurpose>>, MetadataError> {
-        let level = feature_level::TRANSFERS;
-        if attributes.purpose.is_some() && !self.core.has_reached_level(level).await? {
-            return Err(MetadataError::LevelTooLow(level));
-        }
-        attributes.mark_check = None;
-        Ok(attributes.purpose.take())
     }
 
     async fn seal_and_commit(&self, mut request: CommitObject) -> Result<WallTime, MetadataError> {
@@ -297,7 +275,7 @@ impl Objects {
             marks.check(request.length.get(), &request.attributes, &[])?;
         }
         let condition = request.condition.clone();
-        let purpose = self.take_purpose(&mut request.attributes).await?;
+        let purpose = take_purpose(&mut request.attributes);
         let commit = self.seal_commit(request).await?;
         let target = WriteTarget {
             request: commit.request,
@@ -403,22 +381,12 @@ impl Objects {
         let deleted = self.propose_if(target, &request.condition, command).await;
         deleted.map(drop)
     }
-
-    /// Refuses checksums that earlier builds cannot read, while the feature level allows such builds.
-    pub(super) async fn require_checksum_level(
-        &self,
-        mut checksums: impl Iterator<Item = ChecksumAlgorithm>,
-    ) -> Result<(), MetadataError> {
-        if !checksums.any(ChecksumAlgorithm::is_later) {
-            return Ok(());
-        }
-        self.core.require_level(feature_level::CHECKSUMS).await
-    }
 }
 
-/// The algorithms of these checksums.
-pub(super) fn algorithms(checksums: &[Checksum]) -> impl Iterator<Item = ChecksumAlgorithm> {
-    checksums.iter().map(|checksum| checksum.algorithm)
+/// Takes out what is not stored, and returns why the object is written.
+pub(crate) fn take_purpose(attributes: &mut Attributes) -> Option<Box<WritePurpose>> {
+    attributes.mark_check = None;
+    attributes.purpose.take()
 }
 
 pub(super) fn committed_place(place: WrittenLocation) -> CommittedLocation {

@@ -7,7 +7,6 @@ use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ApprovalCommand, ClusterCommand, Command};
-use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
@@ -37,10 +36,6 @@ impl CallingOperator {
 
     async fn decide(&self, command: ApprovalCommand) -> Result<Reply, MetadataError> {
         let server = self.server();
-        // A server of an earlier build could no longer read the log.
-        if server.read(feature_level::of_cluster).await? < feature_level::APPROVALS {
-            return Err(MetadataError::LevelTooLow(feature_level::APPROVALS));
-        }
         let command = ClusterCommand::Approval(command);
         server.core.propose(Command::Cluster(command)).await
     }

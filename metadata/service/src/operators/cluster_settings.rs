@@ -24,7 +24,7 @@ impl Registrar {
         let (setting, value) =
             parsed.map_err(|error| MetadataError::Malformed(error.to_string()))?;
         let (server, report) = (self.server(), self.settings_report().await?);
-        // A server of an earlier build could no longer read the log.
+        // A server of the previous release could not apply a setting that is new.
         if report.level < setting.level {
             return Err(MetadataError::LevelTooLow(setting.level));
         }

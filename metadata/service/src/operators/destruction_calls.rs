@@ -19,7 +19,6 @@ use metadata_core::errors::unexpected_reply;
 use metadata_core::keyring::targets::{DestroyedTarget, NamedTargets};
 use metadata_state::apply::deletion_obstacle;
 use metadata_state::command::{DestructionCommand, ListCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, source_buckets};
 use metadata_state::queries::deletion_plan;
 use metadata_state::queries::erasure::targets::next_target;
@@ -69,10 +68,6 @@ impl CallingOperator {
         before: ListSummary,
         entries: Vec<ListEntry>,
     ) -> Result<(), MetadataError> {
-        self.server()
-            .core
-            .require_level(feature_level::TAKEDOWN_LISTS)
-            .await?;
         let destructions = &self.server().destructions;
         side_by_side(&entries, |entry| async move {
             match entry {
@@ -96,10 +91,6 @@ impl CallingOperator {
         after_ms: u64,
         list: ListSummary,
     ) -> Result<DestructionRequest, MetadataError> {
-        self.server()
-            .core
-            .require_level(feature_level::TAKEDOWN_LISTS)
-            .await?;
         let ask = ListCommand::Ask {
             by: self.number,
             reason: reason.clone(),

@@ -5,8 +5,7 @@ use messages::downtime::{ClusterTime, Downtime};
 use messages::metadata::MetadataError;
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{Command, DowntimeCommand};
-use metadata_state::feature_level;
-use metadata_state::reply::{Refusal, Reply};
+use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CLOCK, DOWNTIME, DowntimeRow};
 
@@ -19,10 +18,6 @@ impl CallingOperator {
 
     async fn command(&self, command: DowntimeCommand) -> Result<Reply, MetadataError> {
         let server = self.server();
-        // A server of an earlier build could no longer read the log.
-        if server.read(feature_level::of_namespace).await? < feature_level::DOWNTIME {
-            return Err(Refusal::LevelTooLow.into());
-        }
         server.core.propose(Command::Downtime(command)).await
     }
 

@@ -7,7 +7,6 @@ use messages::metadata::MetadataError;
 use messages::recovery::{GiveUpStep, KeyFilesProof, RecoveryPublicKey, RecoveryStatus};
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, RecoveryCommand};
-use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use types::id::BucketId;
 use types::name::ObjectKey;
@@ -27,10 +26,6 @@ impl Registrar {
     }
 
     async fn propose_recovery(&self, command: RecoveryCommand) -> Result<Reply, MetadataError> {
-        // A server of an earlier build could no longer read the log.
-        if self.server().read(feature_level::of_cluster).await? < feature_level::RECOVERY_KEYS {
-            return Err(MetadataError::LevelTooLow(feature_level::RECOVERY_KEYS));
-        }
         self.member.propose(ClusterCommand::Recovery(command)).await
     }
 }

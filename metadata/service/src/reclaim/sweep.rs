@@ -12,7 +12,6 @@ use metadata_core::DELETIONS_HELD;
 use metadata_raft::time::millis;
 use metadata_state::apply::{BLOBS_PER_COMMAND, MAX_ROWS_PER_COUNT, forgettable_runs};
 use metadata_state::command::{Command, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_dataset, keeps_any};
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::ring_seals::open_destruction;
@@ -230,11 +229,8 @@ fn repeat_condemnation(store: &Store, due: &mut Vec<NamespaceCommand>) -> Result
 
 /// Turns on usage, and then counts everything from before.
 ///
-/// The first command waits until every server knows usage. Until it is applied, no server changes a usage row.
+/// Until the first command is applied, no server changes a usage row.
 fn usage_command(store: &Store) -> Result<Option<NamespaceCommand>, StoreError> {
-    if feature_level::of_namespace(store)? < feature_level::USAGE {
-        return Ok(None);
-    }
     Ok(match USAGE_COUNT.get(store, &())? {
         None => Some(NamespaceCommand::KeepUsage),
         Some(UsageCountRow::Counting { .. }) => Some(NamespaceCommand::CountUsage {

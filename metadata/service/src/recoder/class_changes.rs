@@ -3,7 +3,6 @@
 use super::Recoder;
 use messages::metadata::{DatasetStaging, MetadataError};
 use metadata_state::command::{ClassCommand, Command, NamespaceCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::datasets::shown_bucket;
 use metadata_state::queries::disk_classes::{next_to_release, staging};
 use metadata_state::queries::recoding::has_room;
@@ -16,8 +15,7 @@ impl Recoder {
     /// Gives a bucket's new data a class of disks. With `moves`, its existing data follows. Returns its profile.
     ///
     /// # Errors
-    /// When the class has no groups, the bucket is being moved to another one, the feature level is too low, or the
-    /// service does not answer.
+    /// When the class has no groups, the bucket is being moved to another one, or the service does not answer.
     pub async fn set_bucket_class(
         &self,
         bucket: BucketId,
@@ -52,9 +50,6 @@ impl Recoder {
     }
 
     pub(crate) async fn unstage_dataset(&self, dataset: BucketId) -> Result<(), MetadataError> {
-        self.core
-            .require_level(feature_level::STORAGE_CLASSES)
-            .await?;
         self.change_class(ClassCommand::Unstage { dataset }).await
     }
 
@@ -100,9 +95,6 @@ impl Recoder {
         bucket: BucketId,
         class: DiskClass,
     ) -> Result<Profile, MetadataError> {
-        self.core
-            .require_level(feature_level::STORAGE_CLASSES)
-            .await?;
         self.profile_in(bucket, class).await?.ok_or_else(|| {
             MetadataError::DisksUnchanged(format!(
                 "the cluster has no groups on {class} disks; admit such disks, then run: strongroom group create"

@@ -6,7 +6,6 @@ use messages::metadata::MetadataError;
 use messages::recoding::RecodeGoal;
 use metadata_state::apply::recoding::ITEMS_PER_COMMAND;
 use metadata_state::command::RecodeCommand;
-use metadata_state::feature_level;
 use metadata_state::placement::fallback_profile::closest_profile;
 use metadata_state::placement::racks::Racks;
 use metadata_state::placement::spread::Together;
@@ -22,14 +21,12 @@ impl Recoder {
     /// coding means the profile that is in use there.
     ///
     /// # Errors
-    /// When there is no such bucket, the goal does not fit the disks, the feature level is too low, or the service does
-    /// not answer.
+    /// When there is no such bucket, the goal does not fit the disks, or the service does not answer.
     pub async fn start_recoding(
         &self,
         id: BucketId,
         goal: RecodeGoal,
     ) -> Result<(), MetadataError> {
-        self.core.require_level(feature_level::RECODING).await?;
         let bucket = self.core.read(move |store| shown_bucket(store, id)).await?;
         let profile = bucket.ok_or(MetadataError::NoSuchBucket)?.profile;
         let goal = match goal.class_alone() {
@@ -47,7 +44,6 @@ impl Recoder {
     /// # Errors
     /// As [`Self::start_recoding`].
     pub async fn start_recoding_all(&self, goal: RecodeGoal) -> Result<u64, MetadataError> {
-        self.core.require_level(feature_level::RECODING).await?;
         let read = |store: &Store| {
             let rows = BUCKETS.entries(store, &[]);
             rows.map(|row| row.map(|(id, row)| (id, row.bucket.profile)))
@@ -145,12 +141,12 @@ impl Recoder {
         goal: RecodeGoal,
     ) -> Result<(), MetadataError> {
         let profiles: BTreeSet<_> = buckets.iter().map(|(_, profile)| *profile).collect();
-        if let Some(cut) = goal.wanted_cut() {
-            self.core.require_level(feature_level::EVEN_SHARDS).await?;
-            if !profiles.is_empty() && profiles.iter().all(|it| goal.applied_to(*it).cut() != cut) {
-                let text = "nothing is recoded: only flash has even shards";
-                return Err(MetadataError::DisksUnchanged(text.to_owned()));
-            }
+        if let Some(cut) = goal.wanted_cut()
+            && !profiles.is_empty()
+            && profiles.iter().all(|it| goal.applied_to(*it).cut() != cut)
+        {
+            let text = "nothing is recoded: only flash has even shards";
+            return Err(MetadataError::DisksUnchanged(text.to_owned()));
         }
         for present in profiles {
             self.prepare_groups(goal.applied_to(present), Some(present))

@@ -14,7 +14,6 @@ use messages::recoding::{
 use metadata_core::Pace;
 use metadata_raft::time::millis;
 use metadata_state::command::RecodeCommand;
-use metadata_state::feature_level;
 use metadata_state::queries::recoding::{find_queued, still_wanted, totals};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
@@ -179,12 +178,9 @@ impl Recoder {
                 None => false,
             };
             let length = BLOBS.get(store, &blob)?.map(|row| row.length);
-            Ok((feature_level::of_namespace(store)?, is_covered, length))
+            Ok((is_covered, length))
         };
-        let (level, is_covered, length) = self.core.read(read).await?;
-        if level < feature_level::RECODING {
-            return Err(MetadataError::LevelTooLow(feature_level::RECODING));
-        }
+        let (is_covered, length) = self.core.read(read).await?;
         // No blob has generation 0, so these runs die.
         let generation = if is_covered { recoded.generation } else { 0 };
         let recoded = RecodedBlob {

@@ -11,7 +11,6 @@ use messages::recovery::{BackupSummary, RecoveryStatus, ServerBackups};
 use metadata_core::Core;
 use metadata_raft::{ClusterHistory, stored_backups};
 use metadata_state::apply::MAX_RETIRED;
-use metadata_state::feature_level;
 use metadata_state::queries::copy_labels::open_copies;
 use metadata_state::queries::datasets::versions_left;
 use metadata_state::queries::ring_seals::{is_ready_to_erase, kept_keys, open_destruction};
@@ -87,8 +86,6 @@ impl Recovery {
         let (copy, settings) = (Arc::clone(&self.disk_copy), Arc::clone(&self.core.settings));
         let needs_key = self.needs_key.load(Ordering::Relaxed);
         let read = move |store: &Store| {
-            let has_level = feature_level::of_cluster(store)? >= feature_level::DISK_COPY;
-            let disk_copy = has_level.then(|| copy.status(store, &settings));
             let retired = RECOVERY.get(store, &())?.unwrap_or_default().retired.len();
             let keys = kept_keys(store)?;
             Ok(Some(RecoveryStatus {
@@ -98,7 +95,7 @@ impl Recovery {
                     .then(|| MAX_RETIRED.saturating_sub(retired)),
                 versions_left: versions.lock().recent(store)?,
                 open_copies: open_copies(store)?,
-                disk_copy: disk_copy.transpose()?,
+                disk_copy: Some(copy.status(store, &settings)?),
                 keys,
                 backups,
                 deletions_held: DELETION_HOLD.contains(store, &())?,

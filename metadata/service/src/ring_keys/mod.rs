@@ -31,7 +31,6 @@ use metadata_state::apply::certificates_of;
 use metadata_state::command::{
     CertificateCommand, CertificateEvidence, ClusterCommand, RingCommand,
 };
-use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::kept_keys;
 use metadata_state::reply::Reply;
 use metadata_state::store::StoreError;
@@ -77,6 +76,9 @@ impl Job<RingKeys> for Rotation {
         if let Err(error) = keys.record_kept_keys() {
             turn.fail(error);
         }
+        if !keys.member.server.core.is_serving() {
+            return Ok(Outcome::Idle);
+        }
         let destroyed = keys.continue_destruction(config, &mut self.age, &mut self.rewrite);
         destroyed
             .await
@@ -105,17 +107,17 @@ impl RingKeys {
         sent: &mut RingKeyDistribution,
     ) -> Result<(), MetadataError> {
         // The rows are released while other servers are asked.
-        let (row, level) = {
+        let row = {
             let rows = self.member.node.applied_rows();
-            let row = RING_KEY.get(&*rows, &()).ok().flatten();
-            (row.unwrap_or_default(), feature_level::of_cluster(&*rows))
+            RING_KEY.get(&*rows, &()).ok().flatten().unwrap_or_default()
         };
         self.use_ring_version(config, row.used);
-        let leads = self.member.leads();
+        // Keys are sent even before the cluster serves: a member without the key is no peer, and the raise waits for it.
+        let leads = self.member.leads() && self.member.server.core.is_serving();
         if leads && row.is_due() && sent.next.is_none_or(|(_, removed)| removed < row.removed) {
             sent.next = Some((self.make_ring_key(config).await?, row.removed));
         }
-        if leads && level.is_ok_and(|level| level >= feature_level::RING_KEY_ROTATION) {
+        if leads {
             self.note_members().await?;
         }
         let rings = config.secrets.rings();

@@ -2,7 +2,6 @@
 
 use super::refused;
 use messages::metadata::{AUTOMATIC_VERSIONS, MetadataError};
-use metadata_state::feature_level;
 use metadata_state::queries::changes::first_after;
 use metadata_state::queries::transfers::{
     exports_of, permission, protection, received_by, version_with_number, versions_of_bucket,
@@ -93,7 +92,6 @@ pub(super) fn choose_next(
             base: base.map(|(id, _)| *id),
         })))
     };
-    let is_guarded = feature_level::of_namespace(store)? >= feature_level::GUARDED_MIRRORS;
     // A site that has sent to this bucket may have removed the versions that it lacks.
     let is_only_receiver = received_by(store, bucket, allowed.site.identity.cluster)?.is_empty();
     let is_missing = |it: &&(BucketId, DatasetRow)| {
@@ -114,7 +112,7 @@ pub(super) fn choose_next(
             });
         let is_named = version.name.version_number() <= Some(AUTOMATIC_VERSIONS);
         let was_never_there = is_named && is_only_receiver && sent().next().is_none();
-        if is_guarded && (was_skipped || was_never_there) {
+        if was_skipped || was_never_there {
             return Ok(Ok(Some(Choice {
                 dataset: Some(*id),
                 base: base
@@ -135,7 +133,7 @@ pub(super) fn choose_next(
             let told = row.protection.as_ref().zip(protection(store, bucket)?);
             first_after(store, bucket, after)?.is_none()
                 && left_by(store, row).next().transpose()?.is_none()
-                && told.map_or(!is_guarded, |(told, now)| told.is_set_like(&now))
+                && told.is_some_and(|(told, now)| told.is_set_like(&now))
         }
     };
     match is_current || mirror.is_some() {

@@ -189,8 +189,7 @@ impl Transfers {
         site: &Site,
         mut erasures: Vec<ErasedRecord>,
     ) -> Result<(), MetadataError> {
-        let reads_mail = self.has_exact_erasures().await?;
-        erasures.retain(|it| !(it.is_exact && reads_mail));
+        erasures.retain(|it| !it.is_exact);
         if erasures.is_empty() {
             return Ok(());
         }

@@ -10,7 +10,6 @@ use messages::metadata::{
 use metadata_core::errors::unexpected_reply;
 use metadata_core::random;
 use metadata_state::command::{NewExport, TransferCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::transfers::{
     ExportPermission, exports_of, ledger_ends, live_dataset, permission, protection, received_by,
 };
@@ -28,7 +27,6 @@ impl Transfers {
         site: String,
         wanted: WantedExport,
     ) -> Result<Option<Export>, MetadataError> {
-        self.core.require_level(feature_level::TRANSFERS).await?;
         let (destructions, has_erasures) = self.untold_destructions(bucket, &site).await?;
         let is_continuous = matches!(wanted, WantedExport::Next { .. });
         let (choice, is_fresh) = match wanted {
@@ -72,19 +70,17 @@ impl Transfers {
         site: &str,
         shown: Option<&str>,
     ) -> Result<(), MetadataError> {
-        if self.has_exact_erasures().await? {
-            let shown = shown
-                .and_then(TransferId::parse)
-                .map(|it| DatasetIdentity(*it.as_bytes()));
-            let site = site.to_owned();
-            self.propose_transfer(TransferCommand::Contact {
-                bucket,
-                site,
-                shown,
-            })
-            .await?;
-        }
-        Ok(())
+        let shown = shown
+            .and_then(TransferId::parse)
+            .map(|it| DatasetIdentity(*it.as_bytes()));
+        let site = site.to_owned();
+        self.propose_transfer(TransferCommand::Contact {
+            bucket,
+            site,
+            shown,
+        })
+        .await
+        .map(drop)
     }
 
     pub(crate) async fn leave_out(
@@ -93,9 +89,6 @@ impl Transfers {
         number: u64,
         objects: Vec<LeftOutObject>,
     ) -> Result<(), MetadataError> {
-        self.core
-            .require_level(feature_level::GUARDED_MIRRORS)
-            .await?;
         for objects in objects.chunks(MAX_NOTED).map(<[_]>::to_vec) {
             self.propose_transfer(TransferCommand::LeaveOut {
                 bucket,
@@ -148,7 +141,6 @@ impl Transfers {
         destructions: Range<u64>,
     ) -> Result<u64, MetadataError> {
         let (id, key) = (TransferId::new(random()), OutsideKey::new(random()));
-        self.core.note_level().await?;
         let key = self
             .core
             .keyring
@@ -261,7 +253,7 @@ impl Transfers {
             .await?;
         erasures.truncate(MAX_ERASURES);
         let contents = TransferContents {
-            mail: self.some_mail_for(bucket, &allowed.site).await?,
+            mail: Some(self.some_mail_for(bucket, &allowed.site).await?),
             sender,
             record: row.record.clone(),
             prefix: dataset.prefix,
@@ -317,9 +309,7 @@ impl Transfers {
             .record;
         self.propose_transfer(TransferCommand::Confirm { bucket, number })
             .await?;
-        if let Some(letter) = letter
-            && self.has_exact_erasures().await?
-        {
+        if let Some(letter) = letter {
             match self.read_letter(bucket, &letter).await {
                 // This site may have got another key since. The next letter says the same.
                 Err(MetadataError::TransferRefused(why)) => {
@@ -335,7 +325,7 @@ impl Transfers {
     }
 }
 
-/// `None`: the feature level is too low.
+/// `None`: the bucket is gone.
 fn sender_state(
     store: &Store,
     export: &ExportRow,
@@ -347,8 +337,7 @@ fn sender_state(
         identity,
         ..
     } = export.record;
-    let is_guarded = feature_level::of_namespace(store)? >= feature_level::GUARDED_MIRRORS;
-    let Some(protection) = protection(store, bucket)?.filter(|_| is_guarded) else {
+    let Some(protection) = protection(store, bucket)? else {
         return Ok(None);
     };
     let ledger = exports_of(store, bucket)?;

@@ -39,19 +39,13 @@ pub(crate) struct ApprovedVersion {
 pub(crate) struct Noting {
     number: u64,
     holds: bool,
-    seeks: bool,
 }
 
 impl Noting {
     pub(crate) fn due(store: &Store) -> Result<Option<Self>, StoreError> {
         let holds = SITES.scan(store, &[]).next().transpose()?.is_some();
-        let seeks = feature_level::of_namespace(store)? >= feature_level::WIDE_ERASURES;
         let open = open_destruction(store)?.filter(|(_, row)| row.begun.is_none());
-        Ok(open.map(|(number, _)| Self {
-            number,
-            holds,
-            seeks,
-        }))
+        Ok(open.map(|(number, _)| Self { number, holds }))
     }
 }
 
@@ -314,7 +308,7 @@ fn missing_notes(store: &Store, first: u32) -> Result<MissingNotes, StoreError> 
         next = Some(index + 1).filter(|next| *next < row.count());
         for it in ApprovedVersion::all_of((number, index), &target) {
             let held = noting.holds && !ERASURE_OUTCOMES.contains(store, &it.at)?;
-            let sought = noting.seeks && it.version != ELSEWHERE;
+            let sought = it.version != ELSEWHERE;
             for (is_needed, kind) in [(held, SiteSecret::HELD), (sought, SiteSecret::SOUGHT)] {
                 let name = row_name(kind, it.at, it.version);
                 if is_needed && !SITE_SECRETS.contains(store, &name)? {

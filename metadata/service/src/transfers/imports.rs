@@ -12,7 +12,6 @@ use metadata_core::random;
 use metadata_state::command::{
     Command, IncomingTransfer, NamespaceCommand, SealedMirrorChange, TransferCommand,
 };
-use metadata_state::feature_level;
 use metadata_state::queries::transfers::site_of;
 use metadata_state::reply::TransferRefusal;
 use metadata_state::store::{Store, StoreError};
@@ -37,7 +36,6 @@ impl Transfers {
         bucket: BucketId,
         header: String,
     ) -> Result<Import, MetadataError> {
-        self.core.require_level(feature_level::TRANSFERS).await?;
         self.import(bucket, self.verify_header(bucket, &header).await?)
             .await
     }
@@ -47,9 +45,6 @@ impl Transfers {
         bucket: BucketId,
         header: String,
     ) -> Result<Import, MetadataError> {
-        self.core
-            .require_level(feature_level::GUARDED_MIRRORS)
-            .await?;
         let mut verified = self.verify_header(bucket, &header).await?;
         verified.transfer.may_go_back = true;
         self.import(bucket, verified).await
@@ -119,10 +114,8 @@ impl Transfers {
                 .await?;
             let shown_by = mirror.and_then(|mirror| mirror.shown_by);
             import.is_older = is_whole && shown_by.is_some_and(|number| number < record.number);
-            if self.has_exact_erasures().await? {
-                let (asked, more) = self.requested_erasures_in(bucket).await?;
-                import.erasures = asked.iter().filter(|it| it.site == site.name).count() + more;
-            }
+            let (asked, more) = self.requested_erasures_in(bucket).await?;
+            import.erasures = asked.iter().filter(|it| it.site == site.name).count() + more;
             (import.version, import.receipt) = (row.version, Some(self.signed_line(&receipt)?));
         }
         Ok(import)
@@ -146,7 +139,7 @@ impl Transfers {
             .signing_site(&line, &header.from, header.signed)
             .await?;
         let from = site.identity.cluster;
-        let (mut contents, sealed): (TransferContents, _) = self
+        let (contents, sealed): (TransferContents, _) = self
             .open_from_site(from, &header.transfer, &header.key, &header.contents)
             .await?;
         contents.description.check_lengths().map_err(refused)?;
@@ -155,9 +148,6 @@ impl Transfers {
             .try_for_each(bounded_label)?;
         if contents.record.id.to_string() != header.transfer || contents.record.site.len() > 64 {
             return Err(damaged());
-        }
-        if !self.has_exact_erasures().await? {
-            (contents.mail, contents.sender) = (None, None);
         }
         let TransferContents {
             sender,
@@ -292,7 +282,6 @@ impl Transfers {
         turn: u64,
         change: MirrorChange,
     ) -> Result<(), MetadataError> {
-        self.core.require_level(feature_level::TRANSFERS).await?;
         let kek_version = self.core.bucket_row(bucket).await?.kek_version;
         let (sealer, version) = (
             self.core.bucket_key(bucket, kek_version).await?,

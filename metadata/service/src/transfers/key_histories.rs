@@ -13,7 +13,6 @@ use super::held_requests::ApprovedVersion;
 use crate::objects::changes::completed;
 use crate::objects::marks::KeyMarks;
 use messages::metadata::{Arrival, KeyHistory, MetadataError, ObjectState, RecordIdentity};
-use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_kept_or_head, find_shown, find_view};
 use metadata_state::queries::erasure::heads_of;
 use metadata_state::queries::erasure::key_timeline::KeyTimeline;
@@ -48,9 +47,6 @@ impl Transfers {
         bucket: BucketId,
         arrivals: Vec<Arrival>,
     ) -> Result<Vec<KeyHistory>, MetadataError> {
-        self.core
-            .require_level(feature_level::EXACT_ERASURES)
-            .await?;
         if arrivals.len() > MAX_KEYS {
             return Err(MetadataError::Malformed(format!("at most {MAX_KEYS} keys")));
         }

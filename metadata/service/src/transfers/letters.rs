@@ -8,7 +8,6 @@ use messages::letters::{ErasureMail, MailStretch, SiteLetter};
 use messages::metadata::{MetadataError, SignedLine};
 use messages::sites::{MAX_SITES, Site};
 use metadata_core::random;
-use metadata_state::feature_level;
 use metadata_state::queries::transfers::{exports_of, site_of};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{MIRRORS, RECEIVED, SiteSecret, TableKey};
@@ -25,9 +24,6 @@ impl Transfers {
         bucket: BucketId,
         letters: Vec<String>,
     ) -> Result<Vec<String>, MetadataError> {
-        self.core
-            .require_level(feature_level::EXACT_ERASURES)
-            .await?;
         if letters.len() > MAX_SITES {
             return Err(refused(format!("there are more than {MAX_SITES} letters")));
         }
@@ -69,15 +65,13 @@ impl Transfers {
         is_wanted: bool,
     ) -> Result<Option<String>, MetadataError> {
         let mail = self.mail_for(bucket, site, first).await?;
-        let Some(mail) = mail.filter(|it| {
-            is_wanted
-                || it.stretch.is_some()
-                || !it.requests.is_empty()
-                || !it.requests_by_date.is_empty()
-                || !it.answers.is_empty()
-        }) else {
+        let has_news = mail.stretch.is_some()
+            || !mail.requests.is_empty()
+            || !mail.requests_by_date.is_empty()
+            || !mail.answers.is_empty();
+        if !is_wanted && !has_news {
             return Ok(None);
-        };
+        }
         let (id, key) = (TransferId::new(random()), OutsideKey::new(random()));
         let (key, contents) = self.seal_for_site(site, id, &key, &mail)?;
         let letter = SiteLetter {
@@ -129,9 +123,9 @@ impl Transfers {
         &self,
         bucket: BucketId,
         site: &Site,
-    ) -> Result<Option<ErasureMail>, MetadataError> {
+    ) -> Result<ErasureMail, MetadataError> {
         match (self.mail_for(bucket, site, None).await?, random::<16>()) {
-            (Some(first), id @ [.., 64..=255]) if first.stretch.is_some() => {
+            (first, id @ [.., 64..=255]) if first.stretch.is_some() => {
                 self.mail_for(bucket, site, Some(ErasureRequestId::new(id)))
                     .await
             }
@@ -139,16 +133,13 @@ impl Transfers {
         }
     }
 
-    /// What a site should know about a bucket's erasures, from an id on. `None`: the feature level is too low.
+    /// What a site should know about a bucket's erasures, from an id on.
     async fn mail_for(
         &self,
         bucket: BucketId,
         site: &Site,
         first: Option<ErasureRequestId>,
-    ) -> Result<Option<ErasureMail>, MetadataError> {
-        if !self.has_exact_erasures().await? {
-            return Ok(None);
-        }
+    ) -> Result<ErasureMail, MetadataError> {
         let to = site.identity.cluster;
         // First, because it passes requests on.
         let (incoming, next_answer) = self.answer_requests(bucket, first, false).await?;
@@ -193,7 +184,7 @@ impl Transfers {
             requests.clear();
         }
         let (requests, requests_by_date) = requests.into_iter().partition(|it| it.before.is_none());
-        Ok(Some(ErasureMail {
+        Ok(ErasureMail {
             bucket,
             sources: self
                 .core
@@ -204,7 +195,7 @@ impl Transfers {
             open,
             answers,
             stretch,
-        }))
+        })
     }
 
     /// The caller has verified that the mail is from this cluster's counterpart of the bucket.
@@ -214,15 +205,7 @@ impl Transfers {
         (from, signed): (ClusterId, u64),
         mail: ErasureMail,
     ) -> Result<(), MetadataError> {
-        // Below that level, a server of this cluster may not know them either.
-        let reads_dates =
-            self.core.read_few(feature_level::of_namespace).await? >= feature_level::WIDE_ERASURES;
-        let by_date = if reads_dates {
-            mail.requests_by_date
-        } else {
-            Vec::new()
-        };
-        let requests = [mail.requests, by_date].concat();
+        let requests = [mail.requests, mail.requests_by_date].concat();
         if side_by_side(&requests, |it| {
             self.note_request(bucket, from, signed, it.clone())
         })

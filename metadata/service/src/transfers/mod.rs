@@ -42,7 +42,6 @@ use messages::sites::Site;
 use metadata_core::Core;
 use metadata_core::errors::unopened;
 use metadata_state::command::{Command, TransferCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::transfers::site_of;
 use metadata_state::reply::Reply;
 use metadata_state::store::Store;
@@ -95,7 +94,6 @@ impl Transfers {
         &self,
         command: TransferCommand,
     ) -> Result<Reply, MetadataError> {
-        self.core.require_level(feature_level::TRANSFERS).await?;
         self.core.propose(Command::Transfer(command.into())).await
     }
 
@@ -133,7 +131,6 @@ impl Transfers {
         was: Option<Bytes>,
         plain: Option<&[u8]>,
     ) -> Result<(), MetadataError> {
-        self.core.note_level().await?;
         let now = plain.map(|plain| self.core.keyring.seal_site_secret(name, plain));
         self.propose_transfer(TransferCommand::SetSecret {
             name: name.to_owned(),
@@ -218,11 +215,6 @@ impl Transfers {
             Some((was, _)) => self.set_site_secret(name, Some(was), None).await,
             None => Ok(()),
         }
-    }
-
-    /// Whether the cluster has feature level 9.
-    async fn has_exact_erasures(&self) -> Result<bool, MetadataError> {
-        Ok(self.core.read_few(feature_level::of_namespace).await? >= feature_level::EXACT_ERASURES)
     }
 
     /// The key, sealed for a site, and the contents under that key. Both are in hex.

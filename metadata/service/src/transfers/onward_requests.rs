@@ -13,7 +13,6 @@ use messages::letters::{ErasureAnswer, ErasureRequest};
 use messages::metadata::MetadataError;
 use messages::records::RecordState;
 use metadata_core::keyring::targets::EqualVersions;
-use metadata_state::feature_level;
 use metadata_state::queries::copies::{CopySearch, is_alive};
 use metadata_state::queries::erasure::name_copy;
 use metadata_state::queries::erasure::record_versions::record_versions;
@@ -204,13 +203,12 @@ impl Transfers {
         request.via.push(incoming.from);
         request.destruction = PASSED_ON;
         let (key, mut answers) = (request.key.clone(), Vec::new());
-        let (sites, sent, level) = self
+        let (sites, sent) = self
             .core
             .read(move |store| {
                 Ok((
                     counterparts(store, bucket, Some(&key))?,
                     exports_of(store, bucket)?,
-                    feature_level::of_namespace(store)?,
                 ))
             })
             .await?;
@@ -228,7 +226,7 @@ impl Transfers {
                 request.id,
             ));
             let answer = stored.await?.pop().and_then(|(.., it)| it.finding.answer);
-            if answer.is_none() && level >= feature_level::WIDE_ERASURES {
+            if answer.is_none() {
                 self.store_request(bucket, 0, (to, site), request.clone())
                     .await?;
             }

@@ -6,7 +6,6 @@ use messages::metadata::{
 };
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::TransferCommand;
-use metadata_state::feature_level;
 use metadata_state::queries::changes::first_after;
 use metadata_state::queries::lag::lags;
 use metadata_state::queries::past_states::kept_states;
@@ -44,9 +43,6 @@ impl Transfers {
         bucket: BucketId,
         at: WallTime,
     ) -> Result<Dataset, MetadataError> {
-        self.core
-            .require_level(feature_level::GUARDED_MIRRORS)
-            .await?;
         let find = move |store: &Store| {
             let named = versions_of_bucket(store, bucket)?
                 .into_iter()

@@ -1,7 +1,7 @@
 //! Erasures around feature level 9, from which on they name object versions.
 
 use crate::destruction::{ask_for, number};
-use crate::fixture::{Machine, OverMemoryLog, key, profile};
+use crate::fixture::{OverMemoryLog, at_old_level, key};
 use crate::service::Gateway;
 use messages::MetadataService;
 use messages::destruction::DestructionTarget;
@@ -13,18 +13,15 @@ use strongroom_metadata::command::{
 use strongroom_metadata::feature_level::EXACT_ERASURES;
 use strongroom_metadata::reply::TransferRefusal;
 use strongroom_metadata::tables::{APPROVALS, DESTRUCTIONS, HEADS, LIST_ENTRIES};
-use strongroom_metadata::{Refusal, Reply, ServerConfig};
+use strongroom_metadata::{Refusal, Reply};
 use types::id::VersionId;
 
 const WAIT_SECONDS: u64 = 5;
 
 impl Gateway {
-    /// A cluster at the level before exact erasures, with the objects `record` and `other`. Returns the record's version.
-    async fn before_exact_erasures() -> (Self, VersionId) {
-        let machine = Machine::raised_to(EXACT_ERASURES - 1);
-        // Only a cluster whose time has never moved raises its level by itself.
-        machine.tick(1);
-        let mut gateway = Self::over(machine, ServerConfig::new(profile())).await;
+    /// A cluster with the objects `record` and `other`. Returns the record's version.
+    async fn with_record() -> (Self, VersionId) {
+        let mut gateway = Self::new().await;
         let (other, _) = gateway.inline("other", 5).await;
         gateway.server.commit_object(other).await.unwrap();
         let (record, _) = gateway.inline("record", 5).await;
@@ -50,6 +47,12 @@ impl Gateway {
         ask_for(machine, 2, "request 31", WAIT_SECONDS * 1000, targets)
     }
 
+    /// The same in a log from before exact erasures.
+    fn both_asked_earlier(&self, targets: &[DestructionTarget]) -> Reply {
+        let machine = &self.server.memory_log().0;
+        at_old_level(machine, EXACT_ERASURES - 1, || self.both_ask(targets))
+    }
+
     /// Whether `record` and `other` exist, long after the waiting time.
     async fn left_after_waiting(&self) -> [bool; 2] {
         self.passes(6 * WAIT_SECONDS).await;
@@ -61,20 +64,17 @@ impl Gateway {
     }
 }
 
-/// Earlier builds would erase all that the key has had. So the request is refused, says why, and waits for nobody.
+/// Earlier builds would erase all that the key has had. So the request is refused, and waits for nobody.
 /// After the upgrade the same request erases the record.
 #[tokio::test(start_paused = true)]
 async fn an_exact_erasure_waits_for_its_level() {
-    let (gateway, version) = Gateway::before_exact_erasures().await;
+    let (gateway, version) = Gateway::with_record().await;
     let exact = [gateway.record(&[version])];
-    let refusal = Refusal::LevelTooLow;
-    assert_eq!(gateway.both_ask(&exact), Reply::Refused(refusal.clone()));
-    let message = MetadataError::from(refusal).to_string();
-    assert!(message.contains("feature level"), "{message}");
+    let refused = Reply::Refused(Refusal::LevelTooLow);
+    assert_eq!(gateway.both_asked_earlier(&exact), refused);
     assert_eq!(APPROVALS.scan(gateway.store(), &[]).count(), 0);
     assert_eq!(gateway.left_after_waiting().await, [true, true]);
 
-    gateway.server.core.raise_level().await.unwrap();
     assert_eq!(gateway.both_ask(&exact), Reply::Done);
     assert_eq!(gateway.left_after_waiting().await, [false, true]);
 }
@@ -83,7 +83,7 @@ async fn an_exact_erasure_waits_for_its_level() {
 /// cancel it, and approve the object version instead.
 #[tokio::test(start_paused = true)]
 async fn an_erasure_by_key_stops_at_the_upgrade() {
-    let (gateway, version) = Gateway::before_exact_erasures().await;
+    let (gateway, version) = Gateway::with_record().await;
     let machine = &gateway.server.memory_log().0;
     let other = DestructionTarget::Object {
         bucket: gateway.bucket.id,
@@ -91,8 +91,7 @@ async fn an_erasure_by_key_stops_at_the_upgrade() {
         key: key("other"),
     };
     let by_key = [other.clone(), gateway.record(&[])];
-    assert_eq!(gateway.both_ask(&by_key), Reply::Done);
-    gateway.server.core.raise_level().await.unwrap();
+    assert_eq!(gateway.both_asked_earlier(&by_key), Reply::Done);
     assert_eq!(gateway.left_after_waiting().await, [true, true]);
     let first = number(machine);
     let row = DESTRUCTIONS.get(&machine.store, &first).unwrap().unwrap();
@@ -110,10 +109,10 @@ async fn an_erasure_by_key_stops_at_the_upgrade() {
 /// A leader of an earlier build may have proposed the deletion just before the upgrade. The command is refused.
 #[tokio::test(start_paused = true)]
 async fn a_late_command_erases_nothing_by_key() {
-    let (gateway, _) = Gateway::before_exact_erasures().await;
+    let (gateway, _) = Gateway::with_record().await;
     let machine = &gateway.server.memory_log().0;
-    assert_eq!(gateway.both_ask(&[gateway.record(&[])]), Reply::Done);
-    gateway.server.core.raise_level().await.unwrap();
+    let by_key = [gateway.record(&[])];
+    assert_eq!(gateway.both_asked_earlier(&by_key), Reply::Done);
     gateway.passes(2 * WAIT_SECONDS).await;
     let number = number(machine);
     assert_eq!(
@@ -126,8 +125,7 @@ async fn a_late_command_erases_nothing_by_key() {
 /// Only a request to another site needs a record's attributes. Without a site, damaged ones do not stop its erasure.
 #[tokio::test(start_paused = true)]
 async fn a_record_with_damaged_attributes_is_erased() {
-    let (gateway, version) = Gateway::before_exact_erasures().await;
-    gateway.server.core.raise_level().await.unwrap();
+    let (gateway, version) = Gateway::with_record().await;
     let object = (gateway.bucket.id, key("record"));
     let mut head = HEADS.get(gateway.store(), &object).unwrap().unwrap();
     let mut damaged = head.attributes.to_vec();
@@ -142,7 +140,7 @@ async fn a_record_with_damaged_attributes_is_erased() {
 /// Operators approve only the list that is stored, and nobody changes it afterwards. Its plain names go when it is done.
 #[tokio::test(start_paused = true)]
 async fn only_the_approved_list_is_erased() {
-    let (gateway, version) = Gateway::before_exact_erasures().await;
+    let (gateway, version) = Gateway::with_record().await;
     let machine = &gateway.server.memory_log().0;
     let apply = |command| {
         machine.cluster(ClusterCommand::Destruction(DestructionCommand::List(
@@ -167,10 +165,9 @@ async fn only_the_approved_list_is_erased() {
         })
     };
     assert_eq!(
-        send(entries(&versions)),
+        at_old_level(machine, EXACT_ERASURES, || send(entries(&versions))),
         Reply::Refused(Refusal::LevelTooLow)
     );
-    gateway.server.core.raise_level().await.unwrap();
     assert_eq!(send(entries(&[])), Reply::Refused(Refusal::BadDestruction));
     assert_eq!(send(entries(&versions)), Reply::Done);
     assert!(matches!(ask(1), Reply::Ids { .. }));

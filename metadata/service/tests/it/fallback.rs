@@ -4,7 +4,7 @@ use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, World, profile, 
 use crate::reclaim::pending_deletions;
 use messages::MetadataService;
 use std::collections::BTreeSet;
-use strongroom_metadata::command::{GroupSummary, NamespaceCommand, RaiseLevel};
+use strongroom_metadata::command::{GroupSummary, NamespaceCommand};
 use strongroom_metadata::tables::{BLOBS, BlobRowLocation, GROUPS, RECODE_QUEUE, REPAIRS};
 use strongroom_metadata::{
     Command, Keyring, MetadataServer, Refusal, Reply, ServerConfig, feature_level,
@@ -79,11 +79,8 @@ fn a_run_may_be_coded_otherwise_than_its_blob() {
 }
 
 /// A service with so many disks on each server, and no groups.
-pub(crate) async fn server(servers: &[u32], level: u32) -> std::sync::Arc<MetadataServer> {
-    let machine = Machine::new();
-    // Its cluster time has moved before, so it does not get a level by itself.
-    machine.tick(1000);
-    machine.apply(Command::Raise(RaiseLevel { level }));
+pub(crate) async fn server(servers: &[u32]) -> std::sync::Arc<MetadataServer> {
+    let machine = Machine::raised();
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
     let config = ServerConfig::new(profile());
     let server = MetadataServer::start(MemoryLog(machine, Outage::default()), keys, config);
@@ -115,8 +112,8 @@ async fn profiles(server: &MetadataServer) -> Vec<String> {
     profiles.into_iter().rev().map(|(_, text)| text).collect()
 }
 
-/// Groups get a profile that fits the servers, and more groups for when one is away. A cluster from before gets these
-/// when groups are created again after its level was raised.
+/// Groups get a profile that fits the servers, and more groups for when one is away. A cluster without the latter gets
+/// them when groups are created again.
 #[tokio::test(start_paused = true)]
 async fn groups_are_made_for_when_a_server_is_away() {
     // disks of each server, existing groups, expected groups, profile of new buckets
@@ -127,7 +124,7 @@ async fn groups_are_made_for_when_a_server_is_away() {
         (&[1, 1, 1], &["2+1", "1+1"]),
     ];
     for (servers, expected) in cases {
-        let server = server(servers, feature_level::KNOWN).await;
+        let server = server(servers).await;
         let chosen = server.fleet.fitting_profiles().await.unwrap()[0];
         assert_eq!(chosen.to_string(), expected[0], "{servers:?}");
         server.fleet.create_groups(chosen).await.unwrap();
@@ -139,10 +136,14 @@ async fn groups_are_made_for_when_a_server_is_away() {
         server.shutdown().await;
     }
 
-    let server = server(&[2, 2, 2], feature_level::FIRST).await;
+    let server = server(&[2, 2, 2]).await;
     server.fleet.create_groups(profile()).await.unwrap();
+    let groups = server.group_table(0).await.unwrap().unwrap().groups;
+    for group in groups.iter().filter(|it| it.profile != profile()) {
+        let remove = Command::RemoveGroups(vec![group.id]);
+        assert_eq!(server.memory_log().0.apply(remove), Reply::Done);
+    }
     assert_eq!(profiles(&server).await, ["4+2"]);
-    server.core.raise_level().await.unwrap();
     server.fleet.create_groups(profile()).await.unwrap();
     assert_eq!(profiles(&server).await, ["4+2", "2+2"]);
     server.shutdown().await;

@@ -3,10 +3,13 @@
 use bytes::Bytes;
 use messages::metadata::{CreateBucket, WriteLease, WrittenRun};
 use strongroom_metadata::command::{
-    ClusterCommand, Commit, CommittedLocation, Delete, GroupSummary, MakeBucket, NamespaceCommand,
+    ClusterCommand, Command, Commit, CommittedLocation, Delete, GroupSummary, MakeBucket,
+    NamespaceCommand, RaiseLevel,
 };
 use strongroom_metadata::disk_weights::DiskWeights;
+use strongroom_metadata::feature_level::KNOWN;
 use strongroom_metadata::racks::Racks;
+use strongroom_metadata::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
 use strongroom_metadata::{Reply, group_planner};
 use types::Label;
 use types::block::{SEAL_OVERHEAD, SEGMENT_BYTES};
@@ -29,6 +32,19 @@ impl OverMemoryLog for strongroom_metadata::MetadataServer {
     fn memory_log(&self) -> &MemoryLog {
         self.core.log_as().expect("its log is in memory")
     }
+}
+
+/// Makes rows as an old release did: lowers the level for `make`, and raises it again. No service on this thread runs
+/// meanwhile.
+pub(crate) fn at_old_level<T>(machine: &Machine, level: u32, make: impl FnOnce() -> T) -> T {
+    machine.write(|txn| {
+        CLUSTER_LEVEL.put(txn, &(), &level);
+        NAMESPACE_LEVEL.put(txn, &(), &level);
+    });
+    let made = make();
+    let raise = Command::Raise(RaiseLevel { level: KNOWN });
+    assert_eq!(machine.apply(raise), Reply::Done);
+    made
 }
 
 /// A machine with six disks, 4+2 groups on them, a session with a lease, and a bucket.
@@ -78,7 +94,7 @@ impl World {
         Self::over(Machine::raised())
     }
 
-    /// A world at an earlier feature level.
+    /// A world at an earlier feature level, for tests of `apply`.
     pub(crate) fn of_level(level: u32) -> Self {
         Self::over(Machine::raised_to(level))
     }

@@ -21,7 +21,7 @@ const SETTLED: u64 = 180;
 
 struct Cluster {
     service: Arc<MetadataServer>,
-    /// Kept up by changes alone.
+    /// Kept up by changes alone, unless a group is removed.
     table: GroupTable,
     large: Vec<DiskId>,
     silent: Vec<DiskId>,
@@ -29,8 +29,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    async fn new(servers: &[u32], level: u32) -> Self {
-        let service = server(servers, level).await;
+    async fn new(servers: &[u32]) -> Self {
+        let service = server(servers).await;
         service.fleet.create_groups(profile()).await.unwrap();
         Self {
             table: service.group_table(0).await.unwrap().unwrap(),
@@ -47,7 +47,10 @@ impl Cluster {
         for second in 0..seconds {
             tokio::time::sleep(Duration::from_secs(1)).await;
             if let Some(update) = service.table_update(self.table.version).await.unwrap() {
-                assert!(matches!(update, TableUpdate::Changes { .. }));
+                if let TableUpdate::Whole(whole) = &update {
+                    let is_gone = |old: &Group| whole.groups.iter().all(|it| it.id != old.id);
+                    assert!(self.table.groups.iter().any(is_gone));
+                }
                 self.table = update.applied_to(&self.table);
             }
             for disk in self.table.disks.iter().map(|disk| disk.id) {
@@ -118,7 +121,7 @@ impl Cluster {
 /// commits know them. Nobody asks for any of it.
 #[tokio::test(start_paused = true)]
 async fn uploads_go_on_without_a_new_server_with_larger_disks() {
-    let mut cluster = Cluster::new(&[2; 4], 8).await;
+    let mut cluster = Cluster::new(&[2; 4]).await;
     cluster.large = add_server(&cluster.service, 2).await;
     cluster.settle().await;
     let bearing: Vec<&Group> = cluster.without(&cluster.large).collect();
@@ -133,7 +136,7 @@ async fn uploads_go_on_without_a_new_server_with_larger_disks() {
 /// One of six servers leaves, and the others take two shards of a chunk. A new server undoes that by itself.
 #[tokio::test(start_paused = true)]
 async fn the_last_resort_is_undone_by_itself() {
-    let mut cluster = Cluster::new(&[2; 6], 8).await;
+    let mut cluster = Cluster::new(&[2; 6]).await;
     for disk in [1, 2].map(DiskId::new) {
         cluster.service.fleet.drain_disk(disk, true).await.unwrap();
     }
@@ -148,37 +151,15 @@ async fn the_last_resort_is_undone_by_itself() {
     assert_eq!(SharedServers::of(&cluster.table), None);
 }
 
-/// Nothing moves by itself below level 8, while a disk with slots is silent, or after an operator has stopped it. Below
-/// level 8 there is no last resort either.
+/// Nothing moves by itself while a disk with slots is silent, or after an operator has stopped it.
 #[tokio::test(start_paused = true)]
 async fn the_layout_waits_when_it_has_to() {
-    let mut cluster = Cluster::new(&[2; 6], 7).await;
+    let mut cluster = Cluster::new(&[2; 6]).await;
     let service = Arc::clone(&cluster.service);
-    service
-        .fleet
-        .drain_disk(DiskId::new(1), true)
-        .await
-        .unwrap();
-    let refused = service
-        .fleet
-        .drain_disk(DiskId::new(2), true)
-        .await
-        .unwrap_err();
-    assert!(refused.to_string().contains("metadata raise"), "{refused}");
-    service
-        .fleet
-        .drain_disk(DiskId::new(1), false)
-        .await
-        .unwrap();
-    let new = add_server(&service, 2).await[0];
-    let stays_empty = async |cluster: &mut Cluster| {
-        cluster.run(100).await;
-        cluster.slots_of(new) == 0
-    };
-    assert!(stays_empty(&mut cluster).await, "at level 7");
-    service.core.raise_level().await.unwrap();
     service.fleet.balance(false).await.unwrap();
-    assert!(stays_empty(&mut cluster).await, "stopped");
+    let new = add_server(&service, 2).await[0];
+    cluster.run(SETTLED).await;
+    assert_eq!(cluster.slots_of(new), 0);
     assert!(service.fleet.slots().await.unwrap().stopped);
     service.fleet.balance(true).await.unwrap();
     cluster.settle().await;
@@ -197,7 +178,7 @@ async fn the_layout_waits_when_it_has_to() {
 /// A cluster that has doubled gets more groups. They are empty, and still the disks hold equally much.
 #[tokio::test(start_paused = true)]
 async fn disks_are_balanced_by_bytes_when_groups_are_added() {
-    let mut cluster = Cluster::new(&[1; 7], 8).await;
+    let mut cluster = Cluster::new(&[1; 7]).await;
     assert_eq!(cluster.table.groups.len(), 119);
     cluster.slot_bytes = |group| if group.id.get() <= 119 { 8 << 30 } else { 0 };
     for _ in 0..7 {
@@ -219,7 +200,7 @@ async fn disks_are_balanced_by_bytes_when_groups_are_added() {
 /// remember gets the whole table.
 #[tokio::test(start_paused = true)]
 async fn a_change_of_the_table_costs_what_has_changed() {
-    let cluster = Cluster::new(&[5; 12], 8).await;
+    let cluster = Cluster::new(&[5; 12]).await;
     let (service, before) = (&*cluster.service, &cluster.table);
     assert_eq!(before.groups.len(), 1020);
     let target = before.disks[0].id;
@@ -253,7 +234,7 @@ async fn a_change_of_the_table_costs_what_has_changed() {
 /// A new flash disk gets its share while a spinning disk is silent, and the spinning disks get no slot of flash.
 #[tokio::test(start_paused = true)]
 async fn each_class_is_balanced_on_its_own() {
-    let mut cluster = Cluster::new(&[1; 6], 8).await;
+    let mut cluster = Cluster::new(&[1; 6]).await;
     let (service, class) = (Arc::clone(&cluster.service), DiskClass::Spinning);
     for node in cluster.table.disks.iter().map(|disk| disk.node) {
         let id = service.reserve_disk_id().await.unwrap();

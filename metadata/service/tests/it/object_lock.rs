@@ -1,6 +1,6 @@
 //! Object lock: no command, clock or administrator makes a bucket lose a locked version before its time.
 
-use crate::fixture::{Machine, OverMemoryLog, World, key, profile};
+use crate::fixture::{Machine, OverMemoryLog, World, key};
 use crate::service::Gateway;
 use crate::usage::delete_bucket;
 use messages::MetadataService;
@@ -20,7 +20,7 @@ use strongroom_metadata::tables::{
     CLOCK, HEADS, HeadRow, KeptVersion, LockRow, OLD_VERSIONS, RetentionRow, SealedRow,
 };
 use strongroom_metadata::versions::find_object;
-use strongroom_metadata::{Refusal, Reply, ServerConfig};
+use strongroom_metadata::{Refusal, Reply};
 use types::id::VersionId;
 
 const NAMES: [&str; 3] = ["a", "a\0", "b/c"];
@@ -694,22 +694,10 @@ async fn a_clock_set_after_its_confirmation_sets_no_date() {
     gateway.server.shutdown().await;
 }
 
-/// Below their feature level no command about locks gets into the log.
+/// A bucket without an object lock takes no retained object.
 #[tokio::test(start_paused = true)]
-async fn locks_wait_for_their_level() {
-    let machine = Machine::new();
-    machine.tick(1);
-    let mut gateway = Gateway::over(machine, ServerConfig::new(profile())).await;
-    let low = MetadataError::LevelTooLow(7);
-    let create = gateway.create("locked");
-    let made = gateway.server.create_locked_bucket(create).await;
-    assert_eq!(made, Err(low.clone()));
-    let set = SetBucketLock {
-        request: gateway.request(),
-        bucket: gateway.bucket.id,
-        lock: BucketLock::default(),
-    };
-    assert_eq!(gateway.server.set_bucket_lock(set).await, Err(low));
+async fn a_retention_needs_a_bucket_with_a_lock() {
+    let mut gateway = Gateway::new().await;
     let put = gateway
         .retained(RetentionMode::Governance, wall_in(DAY))
         .await;

@@ -27,9 +27,11 @@ async fn service() -> Service {
 
 async fn service_at(level: u32) -> Service {
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
-    let config = ServerConfig::new(profile());
-    let machine = Machine::new();
-    machine.apply(Command::Raise(RaiseLevel { level }));
+    let config = ServerConfig {
+        first_level: level,
+        ..ServerConfig::new(profile())
+    };
+    let machine = Machine::raised_to(level);
     let service = MetadataServer::start(MemoryLog(machine, Outage::default()), keys, config);
     for (name, tenant) in [("alice", TENANT), ("bob", TENANT), ("eve", ELSEWHERE)] {
         service.add_user(name.to_owned(), tenant).await.unwrap();

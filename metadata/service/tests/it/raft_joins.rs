@@ -5,15 +5,11 @@
 use crate::raft_support::{Server, eventually, keep_bytes, kept};
 use disk::sim::{Call, CallOutcome, Operation};
 use messages::admin::AddMemberProgress;
-use messages::metadata::WallTime;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use strongroom_metadata::command::RaiseLevel;
-use strongroom_metadata::feature_level::LAYERED_SNAPSHOTS;
 use strongroom_metadata::raft::{Network, RaftNode, is_row_file};
-use strongroom_metadata::{Command, Proposal};
 use tokio::time::{Instant, sleep};
 
 /// Rows at the beginning. They fill eight parts of a snapshot.
@@ -43,9 +39,6 @@ impl Join {
             server
         });
         let leader = servers[0].alone().await.unwrap();
-        let (wall, level) = (WallTime(0), LAYERED_SNAPSHOTS);
-        let command = Command::Raise(RaiseLevel { level });
-        leader.propose(Proposal { wall, command }).await.unwrap();
         write_and_purge(&leader, 0..ROWS).await;
 
         let files = Arc::new(AtomicU64::new(0));

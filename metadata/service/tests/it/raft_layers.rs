@@ -1,11 +1,10 @@
-//! From feature level 8 on, what a server reads and writes for its snapshots and backups follows what has changed.
+//! What a server reads and writes for its snapshots and backups follows what has changed.
 
 use crate::raft_backup::{Place, backup, ring};
 use crate::raft_support::{Server, eventually, keep, keep_bytes, kept};
 use disk::DiskIo;
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use futures::FutureExt;
-use messages::metadata::WallTime;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -13,10 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use strongroom_metadata::command::RaiseLevel;
-use strongroom_metadata::feature_level::LAYERED_SNAPSHOTS;
 use strongroom_metadata::raft::{Network, RaftNode, is_row_file};
-use strongroom_metadata::{Command, Proposal};
 use tempfile::TempDir;
 use types::{ByteCount, ByteOffset};
 
@@ -27,9 +23,6 @@ const ROW_BYTES: usize = 20_000;
 /// The only server of its cluster, with 2 MB of rows in its snapshot.
 async fn filled(server: &Server) -> RaftNode {
     let node = server.alone().await.unwrap();
-    let (wall, level) = (WallTime(0), LAYERED_SNAPSHOTS);
-    let command = Command::Raise(RaiseLevel { level });
-    node.propose(Proposal { wall, command }).await.unwrap();
     for number in 0..ROWS {
         node.propose(keep_bytes(number, ROW_BYTES)).await.unwrap();
     }

@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use strongroom_metadata::raft::{
-    LogOpenError, Network, RaftNode, RebuildError, SnapshotError, StartError,
+    LogOpenError, Network, RaftNode, RebuildError, SnapshotError, StartError, is_row_file,
 };
 use strongroom_metadata::reply::Refusal;
 use strongroom_metadata::{LogError, Reply, Store};
@@ -263,7 +263,9 @@ async fn no_name_is_in_the_log_or_a_snapshot() {
     }
     node.snapshot_now().await.unwrap();
     node.shutdown().await;
-    for name in ["log-00000001", "snapshot"] {
+    let mut files = server.disk.list().await.unwrap().into_iter();
+    let rows = files.find(|it| is_row_file(&it.name)).unwrap();
+    for name in ["log-00000001", "snapshot", rows.name.as_str()] {
         let bytes = server.disk.content(name).unwrap();
         assert!(bytes.len() > 10_000, "{name}");
         let found = bytes
@@ -359,10 +361,10 @@ async fn a_damaged_snapshot_is_made_again() {
     node.shutdown().await;
     drop(node);
     server.after_kill();
-    let length = server.disk.content("snapshot").unwrap().len() as u64;
+    // The list of files follows the header and the label.
     server
         .disk
-        .corrupt_byte("snapshot", ByteOffset::new(length - 5000), 1);
+        .corrupt_byte("snapshot", ByteOffset::new(2 * 4096 + 30), 1);
     let node = server.alone().await.unwrap();
     node.propose(keep(30)).await.unwrap();
     node.snapshot_now().await.unwrap();

@@ -10,14 +10,14 @@ use messages::metadata::{
 };
 use messages::usage::BucketKeyVersions;
 use messages::{MetadataService, UsageService};
+use seal::{Kek, RingKey};
 use std::time::Duration;
 use strongroom_metadata::ServerConfig;
-use strongroom_metadata::command::{NamespaceCommand, RaiseLevel};
-use strongroom_metadata::feature_level::SEALED_APART;
+use strongroom_metadata::command::NamespaceCommand;
 use strongroom_metadata::tables::{
-    DELETION_HOLD, DeletionHoldRow, KEKS, RESEAL_WALKS, SealedRow, TableKey,
+    DELETION_HOLD, DeletionHoldRow, KEKS, KekRow, RESEAL_WALKS, SealedRow, TableKey,
 };
-use strongroom_metadata::{Command, Refusal, Reply, Store, stale_rows};
+use strongroom_metadata::{Refusal, Reply, Store, stale_rows};
 
 /// How long a wrap is valid here.
 pub(crate) const SHORT: Duration = Duration::from_secs(20);
@@ -238,25 +238,25 @@ async fn many_buckets_move_to_new_keys_together() {
 
 /// A key that may have sealed too much under an earlier feature level is replaced automatically, once. From then on no
 /// key wears out.
-/// Method: a bucket from an earlier feature level, with a limit of one object.
+/// Method: the key is wrapped as early releases did. The first upload reserves more blob ids than the limit.
 #[tokio::test(start_paused = true)]
 async fn a_worn_key_is_replaced_by_itself() {
     let config = ServerConfig {
         wraps_last: SHORT,
         reclaim_after: SHORT,
-        worn_after: 1,
+        worn_after: 1000,
         ..ServerConfig::new(crate::fixture::profile())
     };
-    let machine = Machine::new();
-    let level = SEALED_APART - 1;
-    machine.apply(Command::Raise(RaiseLevel { level }));
-    machine.tick(1);
-    let mut gateway = Gateway::over(machine, config).await;
-    let (object, _) = gateway.inline("object", 10).await;
-    gateway.server.commit_object(object).await.unwrap();
+    let ring = RingKey::random(1);
+    let mut gateway = Gateway::over_ring(Machine::raised(), config, ring.clone()).await;
+    let (bucket, provider) = (gateway.bucket.id, seal::provider::default());
+    let wrapped = seal::wrap::wrap_kek(&*provider, &ring, &Kek::random(1), bucket);
+    let machine = &gateway.server.memory_log().0;
+    machine.write(|txn| KEKS.put(txn, &(bucket, 1), &KekRow { wrapped }));
     gateway.passes(60).await;
     assert_eq!(gateway.versions(), [1]);
-    gateway.server.core.raise_level().await.unwrap();
+    let (object, _) = gateway.inline("object", 10).await;
+    gateway.server.commit_object(object).await.unwrap();
     for present in [vec![1, 2], vec![2]] {
         let mut waited = 0;
         while gateway.versions() != present {

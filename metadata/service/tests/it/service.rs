@@ -17,7 +17,7 @@ use strongroom_metadata::tables::{HEADS, KEKS};
 use strongroom_metadata::{Keyring, MetadataServer, Rows, ServerConfig, Store};
 use strongroom_metadata::{MAX_ATTRIBUTES, MAX_LABEL_IDS, MAX_OWNER, MAX_SEALED, MAX_TAGS};
 use types::Label;
-use types::attributes::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, ContentHeaders};
+use types::attributes::{Attributes, ContentHeaders};
 use types::id::{BucketId, NodeId, RequestId, SessionId, TenantId, VersionId};
 use types::manifest::BlobLocation;
 use types::placement::{Disk, Epoch, GroupTable, Slot};
@@ -231,30 +231,6 @@ impl Gateway {
             purpose: Default::default(),
         }
     }
-}
-
-/// A checksum that earlier builds cannot read is stored only once the cluster has the level for it.
-/// Method: a cluster whose time has moved before. It keeps its level until somebody raises it.
-#[tokio::test]
-async fn later_checksums_wait_for_their_level() {
-    let machine = Machine::new();
-    machine.tick(1);
-    let mut gateway = Gateway::over(machine, ServerConfig::new(profile())).await;
-    let (mut commit, _) = gateway.inline("object", 5).await;
-    commit.attributes.checksums = vec![Checksum {
-        algorithm: ChecksumAlgorithm::Sha512,
-        kind: ChecksumKind::FullObject,
-        value: vec![5; 64],
-    }];
-    let early = gateway.server.commit_object(commit.clone()).await;
-    assert_eq!(early, Err(MetadataError::LevelTooLow(7)));
-    gateway.server.core.raise_level().await.unwrap();
-    gateway.server.commit_object(commit.clone()).await.unwrap();
-    let found = gateway
-        .lookup("object", LookupRange::Nothing)
-        .await
-        .unwrap();
-    assert!(found.attributes.checksums == commit.attributes.checksums);
 }
 
 /// Each lookup in a call is answered as if it were alone, refusals included. Too many lookups in a call are refused.

@@ -13,10 +13,9 @@ use messages::roles::{
 };
 use std::sync::Arc;
 use std::time::Duration;
-use strongroom_metadata::command::{ClusterCommand, RaiseLevel};
-use strongroom_metadata::feature_level::{KNOWN, ROLES};
+use strongroom_metadata::command::ClusterCommand;
 use strongroom_metadata::tables::{CLOCK, INCARNATION, RING_KEY, RingRow, TOKEN_KEYS};
-use strongroom_metadata::{Command, Keyring, MetadataServer, ServerConfig};
+use strongroom_metadata::{Keyring, MetadataServer, ServerConfig};
 use types::Label;
 use types::id::TenantId;
 
@@ -24,17 +23,11 @@ type Service = Arc<MetadataServer>;
 
 const TENANT: TenantId = TenantId::new(7);
 
-fn service_at(level: u32) -> Service {
-    let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
-    let machine = Machine::new();
-    machine.apply(Command::Raise(RaiseLevel { level }));
-    let log = MemoryLog(machine, Outage::default());
-    MetadataServer::start(log, keys, ServerConfig::new(profile()))
-}
-
 /// The user `alice` with a key of level 2, and the role `reader`.
 async fn service() -> (Service, String, Role) {
-    let service = service_at(KNOWN);
+    let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
+    let log = MemoryLog(Machine::raised(), Outage::default());
+    let service = MetadataServer::start(log, keys, ServerConfig::new(profile()));
     service.add_user("alice".into(), TENANT).await.unwrap();
     let key = key_of(&service, "alice").await;
     service.change_policies(add_role("reader")).await.unwrap();
@@ -321,12 +314,6 @@ async fn sessions_are_refused() {
         let refused = service.issue_session(new).await;
         assert!(matches!(refused, Err(MetadataError::Malformed(_))));
     }
-
-    let earlier = service_at(ROLES - 1);
-    let refused = earlier.issue_session(of_user(&key)).await;
-    assert_eq!(refused.err(), Some(MetadataError::LevelTooLow(ROLES)));
-    let refused = earlier.change_policies(add_role("reader")).await;
-    assert!(matches!(refused, Err(MetadataError::Malformed(_))));
 }
 
 /// A role changes and disappears as asked, and each refusal changes nothing.

@@ -1,6 +1,6 @@
 //! What storage servers ask and report, over a log in memory.
 
-use crate::fixture::{Machine, OverMemoryLog, key, profile};
+use crate::fixture::{OverMemoryLog, at_old_level, key, profile};
 use crate::service::Gateway;
 use messages::metadata::{Lookup, LookupRange, MetadataError, WrittenLocation};
 use messages::upkeep::{
@@ -21,14 +21,11 @@ use types::shard::ShardKey;
 pub(crate) const DELAY: Duration = Duration::from_secs(20);
 
 pub(crate) async fn gateway() -> Gateway {
-    Gateway::with(config()).await
-}
-
-fn config() -> ServerConfig {
-    ServerConfig {
+    let config = ServerConfig {
         reclaim_after: DELAY,
         ..ServerConfig::new(profile())
-    }
+    };
+    Gateway::with(config).await
 }
 
 impl Gateway {
@@ -224,12 +221,10 @@ async fn tasks_come_in_pages() {
 }
 
 /// The tasks of a disk and the count in the status cover separate rows and queued runs alike.
-/// Method: runs are condemned before and after the level is raised. Two groups get both kinds, and two get one kind each.
+/// Method: runs are condemned at an old level, and then by the leader. Two groups get both kinds, and two get one kind each.
 #[tokio::test(start_paused = true)]
 async fn tasks_cover_separate_rows_and_queues() {
-    let machine = Machine::raised_to(QUEUED_DELETIONS - 1);
-    machine.tick(1);
-    let mut gateway = Gateway::over(machine, config()).await;
+    let mut gateway = gateway().await;
     let groups = gateway.table().await.groups;
     let (mut queued, mut separate) = (Vec::new(), Vec::new());
     let mut expected: BTreeSet<(GroupId, ChunkId)> = BTreeSet::new();
@@ -247,14 +242,21 @@ async fn tasks_cover_separate_rows_and_queues() {
             names.push(name);
         }
     }
-    for names in [separate, queued] {
-        gateway.server.renew_session(gateway.session).await.unwrap();
-        for name in names {
-            gateway.delete(gateway.bucket.id, &name).await;
-        }
-        tokio::time::sleep(DELAY * 2).await;
-        gateway.server.core.raise_level().await.unwrap();
+    for name in &separate {
+        gateway.delete(gateway.bucket.id, name).await;
     }
+    let (machine, died_before_ms) = (&gateway.server.memory_log().0, u64::MAX);
+    at_old_level(machine, QUEUED_DELETIONS - 1, || {
+        // Each command condemns at least one.
+        for _ in &separate {
+            let condemn = NamespaceCommand::Condemn { died_before_ms };
+            assert_eq!(machine.namespace(condemn), Reply::Done);
+        }
+    });
+    for name in queued {
+        gateway.delete(gateway.bucket.id, &name).await;
+    }
+    tokio::time::sleep(DELAY * 2).await;
     assert_eq!(SHARD_DELETIONS.scan(gateway.store(), &[]).count(), 6 * 180);
     assert_eq!(QUEUED_RUNS.scan(gateway.store(), &[]).count(), 180);
 

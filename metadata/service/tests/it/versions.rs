@@ -1,6 +1,6 @@
 //! Versions of objects, compared with a plain list for each key.
 
-use crate::fixture::{Machine, World, key, profile};
+use crate::fixture::{World, key};
 use crate::listing::Counted;
 use crate::service::Gateway;
 use crate::uploads::check;
@@ -18,7 +18,7 @@ use strongroom_metadata::command::{CopiedVersion, DeleteVersion, NamespaceComman
 use strongroom_metadata::listing::RowEntry;
 use strongroom_metadata::tables::{BUCKET_USAGE, HEADS};
 use strongroom_metadata::version_list::list_versions;
-use strongroom_metadata::{Refusal, Reply, ServerConfig};
+use strongroom_metadata::{Refusal, Reply};
 use types::acl::{Acl, AclPermission, Grantee};
 use types::id::VersionId;
 
@@ -503,32 +503,6 @@ impl Gateway {
         let deleted = self.server.delete_version(delete, version, marker).await;
         deleted.unwrap()
     }
-}
-
-/// Below the feature level of versions, no command about them gets into the log, since other servers may not know it.
-/// An object can be deleted by the name of its only version.
-/// Method: a cluster whose time has moved before. It keeps its level until somebody raises it.
-#[tokio::test(start_paused = true)]
-async fn versions_wait_for_their_level() {
-    let machine = Machine::new();
-    machine.tick(1);
-    let mut gateway = Gateway::over(machine, ServerConfig::new(profile())).await;
-    let set = gateway.set_versioning(Versioning::Enabled).await;
-    assert_eq!(set, Err(MetadataError::LevelTooLow(7)));
-    let (put, _) = gateway.inline("object", 5).await;
-    let unknown = ObjectVersion::Id(put.version);
-    gateway.server.commit_object(put).await.unwrap();
-    let nothing = DeletedObject {
-        version: None,
-        marker: false,
-    };
-    assert_eq!(gateway.delete_version(Some(unknown)).await, nothing);
-    assert_eq!(gateway.found(None).await, Ok(None));
-    let null = Some(ObjectVersion::Null);
-    assert_eq!(gateway.delete_version(null).await, nothing);
-    let gone = gateway.found(None).await;
-    assert_eq!(gone, Err(MetadataError::NoSuchObject));
-    gateway.server.shutdown().await;
 }
 
 /// A gateway sees versions by name, with their own tags, and reads on in one that was replaced.

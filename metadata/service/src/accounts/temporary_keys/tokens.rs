@@ -29,7 +29,6 @@ impl Job<Accounts> for TokenKeys {
         else {
             return Ok(Outcome::Idle);
         };
-        accounts.core.note_level().await?;
         let key = OutsideKey::new(*seal::key::random_data_key().expose());
         let secret = accounts.core.keyring.seal_token_key(version, &key);
         let add = ClusterCommand::AddTokenKey { version, secret };
@@ -53,7 +52,6 @@ impl Accounts {
         id: &str,
         session: &T,
     ) -> Result<AccessKeySecret, MetadataError> {
-        self.core.note_level().await?;
         let newest = self.core.read(newest_key).await?;
         let session = codec::encode(session);
         let sealed = match newest {

@@ -25,7 +25,6 @@ use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
 use messages::resolution::{Fate, ListLine, Purpose, Resolved, ResolvedName, ResolvedOutcome};
 use messages::takedown::{ListEntry, ListSummary, ListedSum, MAX_LIST_BYTES};
-use metadata_state::feature_level;
 use metadata_state::queries::erasure::key_timeline::NumberedDatasets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -122,16 +121,6 @@ async fn resolve(
         saved: Vec::new(),
         outcome: ResolvedOutcome::default(),
     };
-    let level = resolver
-        .destructions
-        .core
-        .read_few(feature_level::of_cluster);
-    if let level @ ..feature_level::EXACT_ERASURES = level.await? {
-        resolver.refuse(format!(
-            "an erasure needs feature level {}, and the cluster has {level}: below that it could take other contents of the key. See `strongroom metadata raise`",
-            feature_level::EXACT_ERASURES
-        ));
-    }
     let is_from_file = lines.iter().any(|it| it.number > 0);
     resolver.select_lines(lines).await?;
     let mut is_first_round = true;

@@ -9,7 +9,6 @@ use messages::healing::{
 };
 use messages::metadata::MetadataError;
 use metadata_state::command::{ClusterCommand, Command, HealingCommand};
-use metadata_state::feature_level;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
@@ -29,8 +28,7 @@ impl Fleet {
     /// Declares a maintenance that ends after so many seconds of cluster time, or ends it now.
     ///
     /// # Errors
-    /// When the time is out of range, there is no such server or rack, the feature level is too low, or the service
-    /// does not answer.
+    /// When the time is out of range, there is no such server or rack, or the service does not answer.
     pub async fn set_maintenance(
         &self,
         scope: MaintenanceScope,
@@ -40,7 +38,6 @@ impl Fleet {
             let text = "a maintenance lasts a minute to 30 days".to_owned();
             return Err(MetadataError::Malformed(text));
         }
-        self.core.require_level(feature_level::HEALING).await?;
         let named = scope.clone();
         let read = move |store: &Store| {
             let now_ms = cluster_time_ms(store)?;
@@ -69,9 +66,8 @@ impl Fleet {
     /// Pauses healing, moves and repairs for a day, or lets them go on.
     ///
     /// # Errors
-    /// When the feature level is too low, or the service does not answer.
+    /// When the service does not answer.
     pub async fn pause_repairs(&self, paused: bool) -> Result<(), MetadataError> {
-        self.core.require_level(feature_level::HEALING).await?;
         self.disk_reports.lock().healing.paused_since = None;
         self.propose_healing(HealingCommand::Pause { paused }).await
     }
@@ -93,14 +89,13 @@ impl Fleet {
     /// Sets or removes the most bytes that healing, moves and repairs write to one disk in a second.
     ///
     /// # Errors
-    /// When the limit is too low, the feature level is too low, or the service does not answer.
+    /// When the limit is too low, or the service does not answer.
     pub async fn limit_repairs(&self, limit: Option<ByteCount>) -> Result<(), MetadataError> {
         if limit.is_some_and(|limit| limit < MIN_REPAIR_LIMIT) {
             return Err(MetadataError::Malformed(format!(
                 "the limit is at least {MIN_REPAIR_LIMIT} a second; `strongroom repair pause` stops all work"
             )));
         }
-        self.core.require_level(feature_level::HEALING).await?;
         self.propose_healing(HealingCommand::Limit { limit }).await
     }
 

@@ -3,7 +3,7 @@
 //! Each return starts the wait for healing anew, so a disk that flaps would never be due. Here its absences add up.
 //! Once they reach `heal_after_seconds`, its slots move as those of a dying disk do, whether it is there or not.
 //!
-//! Histories need feature level 9. Absences that touch a maintenance or span a change of leader are not recorded.
+//! Absences that touch a maintenance or span a change of leader are not recorded.
 
 use super::brakes::{LARGE_SHARE, MAX_FILL_PERCENT};
 use super::flap_pattern::{FlapPattern, is_forgotten};
@@ -71,7 +71,7 @@ impl Fleet {
         );
         let may_excuse = !outages.absent.is_empty() && !outages.maintenance.is_empty();
         let is_calm = absences.is_empty() && outages.histories.is_empty() && !may_excuse;
-        if !outages.keeps_histories || is_calm {
+        if is_calm {
             self.disk_reports.lock().healing.flapping.clear();
             return Ok(());
         }

@@ -112,9 +112,6 @@ impl Fleet {
     /// Records which disks are away, and begins the moves that heal. Returns what healing wants of all moves.
     pub(super) async fn healing_round(&self) -> Result<HealingPlan, MetadataError> {
         let (placement, mut outages) = self.read_with_placement(Outages::read).await?;
-        if !outages.may_heal {
-            return Ok(HealingPlan::default());
-        }
         self.end_long_pause(outages.pace.paused).await?;
         let has_changed = self.note_absences(&placement, &mut outages).await?;
         self.flapping_round(&placement, &outages).await?;

@@ -3,7 +3,6 @@
 use crate::fleet::placement_index::PlacementIndex;
 use messages::checkup::Part;
 use messages::healing::{Maintenance, MaintenanceScope, RepairPace};
-use metadata_state::feature_level;
 use metadata_state::placement::racks::{Rack, Racks};
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
@@ -17,8 +16,6 @@ use types::id::{DiskId, NodeId};
 /// What is away, and what operators have set, at one moment.
 #[derive(Debug, Default)]
 pub(super) struct Outages {
-    /// Whether the feature level allows healing.
-    pub(super) may_heal: bool,
     /// Cluster time.
     pub(super) now_ms: u64,
     /// Absent disks, and the cluster time since which they are.
@@ -30,18 +27,13 @@ pub(super) struct Outages {
     /// Only those that have not ended.
     pub(super) maintenance: Vec<Maintenance>,
     pub(super) pace: RepairPace,
-    /// Whether the feature level allows `histories`.
-    pub(super) keeps_histories: bool,
     pub(super) histories: BTreeMap<Part, Vec<Interruption>>,
 }
 
 impl Outages {
     pub(super) fn read(store: &Store, _: &PlacementIndex) -> Result<Self, StoreError> {
         let now_ms = cluster_time_ms(store)?;
-        let level = feature_level::of_cluster(store)?;
         let mut outages = Self {
-            may_heal: level >= feature_level::HEALING,
-            keeps_histories: level >= feature_level::INTERRUPTIONS,
             now_ms,
             pace: REPAIR_PACE.get(store, &())?.unwrap_or_default(),
             ..Self::default()

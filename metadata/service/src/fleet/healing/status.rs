@@ -1,6 +1,5 @@
 //! What operators see of healing, moves and repairs: what waits and why, the bytes left, the rate and the time left.
 
-use super::brakes::Verdicts;
 use super::outages::Outages;
 use super::plan::BlockedSlots;
 use crate::fleet::Fleet;
@@ -55,19 +54,9 @@ impl Fleet {
             let goals = MoveGoals::read(store, placement, &dying)?;
             Ok((Outages::read(store, placement)?, goals))
         };
-        let (placement, (mut outages, goals)) = self.read_with_placement(read).await?;
+        let (placement, (outages, goals)) = self.read_with_placement(read).await?;
         let reports = self.disk_reports.lock();
-        let verdicts = if outages.may_heal {
-            self.judge_absences(&reports, &placement, &outages, &goals)
-        } else {
-            let silent = reports.silent_disks(&placement).into_iter();
-            outages.absent = silent.map(|disk| (disk, outages.now_ms)).collect();
-            let disks = outages.absent.keys();
-            Verdicts {
-                states: disks.map(|it| (*it, HealingState::LevelTooLow)).collect(),
-                due: BTreeSet::new(),
-            }
-        };
+        let verdicts = self.judge_absences(&reports, &placement, &outages, &goals);
         let memory = &reports.healing;
         let away = goals.disks.iter().filter_map(|disk| {
             let state = verdicts.states.get(&disk.id)?.clone();

@@ -28,15 +28,17 @@ pub(super) fn observe(away: &[AwayDisk]) -> Observation {
 /// failure.
 fn reason(state: &HealingState) -> Option<(u8, &'static str, EventKind)> {
     Some(match state {
-        HealingState::Healing | HealingState::Healed | HealingState::NotDue { .. } => return None,
+        HealingState::Healing
+        | HealingState::Healed
+        | HealingState::NotDue { .. }
+        | HealingState::LevelTooLow => return None,
         HealingState::Unreadable { .. } => (0, "unreadable", Failure),
         HealingState::NoTarget { .. } => (1, "no target", Failure),
         HealingState::WouldFill { .. } => (2, "would fill", Failure),
         HealingState::ManyAway { .. } => (3, "many away", Failure),
         HealingState::RackAway { .. } => (4, "rack away", Failure),
-        HealingState::LevelTooLow => (5, "level", Action),
-        HealingState::TurnedOff => (6, "off", Action),
-        HealingState::Paused => (7, "paused", Action),
-        HealingState::Maintenance(_) => (8, "maintenance", Action),
+        HealingState::TurnedOff => (5, "off", Action),
+        HealingState::Paused => (6, "paused", Action),
+        HealingState::Maintenance(_) => (7, "maintenance", Action),
     })
 }

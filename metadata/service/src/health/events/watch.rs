@@ -16,7 +16,6 @@ use messages::metadata::MetadataError;
 use metadata_raft::RaftNode;
 use metadata_state::apply::MAX_NOTED;
 use metadata_state::command::ClusterCommand;
-use metadata_state::feature_level;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     DELETION_HOLD, DISK_CONTENTS, DISKS, DiskContentRow, REPAIRS, WATCHED_STATES,
@@ -76,7 +75,6 @@ struct Watch {
 
 /// What a round reads.
 struct WatchedRows {
-    level: u32,
     /// `None` if the group table is as before.
     layout: Option<(u64, Arc<BTreeMap<DiskId, DiskPlace>>)>,
     /// Only read in the first round.
@@ -105,7 +103,6 @@ impl WatchedRows {
         };
         let contents = || DISK_CONTENTS.entries(store, &[]).collect::<Result<_, _>>();
         Ok(Self {
-            level: feature_level::of_cluster(store)?,
             layout: (known != Some(placement.version))
                 .then(places)
                 .transpose()?,
@@ -151,10 +148,6 @@ impl Watch {
                 .is_some_and(|own| own.failure.is_some()),
             ..self.look(health, &reports, &places, members, now)
         };
-        if rows.level < feature_level::EVENTS {
-            self.layout = Some((version, places));
-            return Ok(());
-        }
         if let Some((_, before)) = before.filter(|(known, _)| *known != version) {
             for events in layout_events(&before, &places).chunks(MAX_NOTED) {
                 let (events, states) = (events.to_vec(), Vec::new());

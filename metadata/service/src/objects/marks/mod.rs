@@ -220,7 +220,6 @@ impl Objects {
         if let Some(sealed) = self.core.read_few(stored).await? {
             return open_key(&self.core.keyring, &sealed);
         }
-        self.core.note_level().await?;
         let secret = Zeroizing::<[u8; 32]>::new(random());
         let sealed = self.core.keyring.seal_site_secret(&name(), &secret[..]);
         let set = TransferCommand::SetSecret {

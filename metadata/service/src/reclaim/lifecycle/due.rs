@@ -2,7 +2,6 @@
 
 use messages::metadata::WallTime;
 use messages::usage::WalkProgress;
-use metadata_state::feature_level;
 use metadata_state::queries::expiry::ExpiryPosition;
 use metadata_state::queries::recoding::has_room;
 use metadata_state::queries::removals::removals_are_held;
@@ -66,11 +65,9 @@ pub(super) fn due_walk(
     let Some(mut walk) = row.and_then(|row| walk_of(bucket, &row, wall, now_ms)) else {
         return Ok(None);
     };
-    if feature_level::of_namespace(store)? >= feature_level::WALK_COUNTS {
-        let used = BUCKET_USAGE.get(store, &bucket)?.map(|row| row.used);
-        let all = used.map_or(0, |used| used.versions + used.delete_markers);
-        walk.counts.get_or_insert(WalkCounts { read: 0, all });
-    }
+    let used = BUCKET_USAGE.get(store, &bucket)?.map(|row| row.used);
+    let all = used.map_or(0, |used| used.versions + used.delete_markers);
+    walk.counts.get_or_insert(WalkCounts { read: 0, all });
     Ok(Some(walk))
 }
 

@@ -13,7 +13,6 @@ use messages::metadata::WallTime;
 use messages::recovery::RecoveryPublicKey;
 use metadata_core::Core;
 use metadata_raft::{BlockPurpose, BlockSealer, LogPosition, RaftNode, applied_position};
-use metadata_state::feature_level;
 use metadata_state::queries::ring_seals::open_destruction;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{CLOCK, DELETION_HOLD, INCARNATION, RECOVERY, RING_KEY};
@@ -138,9 +137,7 @@ impl Keeper {
         let ((node, config), recovery) = (host.as_leader()?, host.recovery());
         let credentials = recovery.core.credentials()?.clone();
         let rows = node.applied_rows();
-        let may_have_copy = feature_level::of_cluster(&*rows).ok()? >= feature_level::DISK_COPY
-            && super::progress::has_recovery_key(&rows).ok()?;
-        if !may_have_copy {
+        if !recovery.core.is_serving() || !super::progress::has_recovery_key(&rows).ok()? {
             return None;
         }
         let weak = Arc::downgrade(&host);

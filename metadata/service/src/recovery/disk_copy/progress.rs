@@ -5,7 +5,6 @@ use crate::recovery::Recovery;
 use messages::disk_copy::{DiskCopyProgress, DiskCopyStatus};
 use messages::metadata::WallTime;
 use metadata_core::KnownSettings;
-use metadata_state::feature_level;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::RECOVERY;
 use parking_lot::Mutex;
@@ -35,11 +34,7 @@ pub(super) struct LeaderProgress {
 
 /// Whether the cluster keeps a copy.
 pub(super) fn is_wanted(store: &Store, settings: &KnownSettings) -> Result<bool, StoreError> {
-    Ok(settings.is_on(Setting::METADATA_ON_DISKS) && may_have_copy(store)?)
-}
-
-fn may_have_copy(store: &Store) -> Result<bool, StoreError> {
-    Ok(feature_level::of_cluster(store)? >= feature_level::DISK_COPY && has_recovery_key(store)?)
+    Ok(settings.is_on(Setting::METADATA_ON_DISKS) && has_recovery_key(store)?)
 }
 
 pub(super) fn has_recovery_key(store: &Store) -> Result<bool, StoreError> {
@@ -70,7 +65,7 @@ impl CopyProgress {
     ) -> Result<Option<Vec<DiskId>>, StoreError> {
         let was_ever_on = settings.cluster().get(Setting::METADATA_ON_DISKS).is_some()
             || settings.is_on(Setting::METADATA_ON_DISKS);
-        if !was_ever_on || !may_have_copy(store)? {
+        if !was_ever_on || !has_recovery_key(store)? {
             return Ok(Some(Vec::new()));
         }
         let cleared = (self.leadership.lock().as_ref()).and_then(|known| known.cleared.clone());

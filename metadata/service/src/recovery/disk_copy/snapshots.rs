@@ -6,7 +6,6 @@ use super::keeper::{CopiedSnapshot, CopyContent, Facts, Keeper};
 use super::pieces::is_snapshot_due;
 use messages::disk_copy::{CopyFileKind, CopyFileName, max_catalogue_bytes};
 use metadata_raft::{BlockPurpose, SNAPSHOT_FILE, SnapshotExport};
-use metadata_state::feature_level;
 use metadata_state::store::describe;
 use seal::RingKey;
 use std::collections::BTreeMap;
@@ -155,12 +154,6 @@ impl Keeper {
         };
         let mut plain = codec::encode(&catalogue);
         if plain.len() > max_catalogue_bytes() {
-            let level = self
-                .recovery
-                .core
-                .require_level(feature_level::LONG_CATALOGUES)
-                .await;
-            level.map_err(|error| format!("the snapshot is too large: {error}"))?;
             for part in plain.chunks(max_catalogue_bytes()) {
                 catalogue.parts.push(
                     self.send_block(ring, BlockPurpose::Catalogue, part.to_vec())

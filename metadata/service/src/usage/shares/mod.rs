@@ -24,7 +24,6 @@ use messages::shares::{
 };
 use metadata_core::errors::unexpected_reply;
 use metadata_state::command::{ClusterCommand, Command};
-use metadata_state::feature_level;
 use metadata_state::reply::Reply;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, ROLES, SHARE_RULES, USERS};
@@ -49,7 +48,6 @@ impl Usage {
         holder: ShareHolder,
         change: ShareChange,
     ) -> Result<ShareRule, MetadataError> {
-        self.core.require_level(feature_level::SHARES).await?;
         if let ShareHolder::Tenant(tenant) | ShareHolder::Anonymous(tenant) = holder {
             // A rule can be removed also when nothing else is left of its tenant.
             if self.share_rule(holder.clone()).await? == ShareRule::default() {

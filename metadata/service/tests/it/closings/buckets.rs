@@ -1,19 +1,19 @@
 //! Labels, settings and objects of buckets.
 
-use super::{gateway, gateway_over, open, reasons};
-use crate::fixture::{Machine, bucket_name, key};
+use super::{gateway, open, reasons};
+use crate::fixture::{OverMemoryLog, at_old_level, bucket_name, key};
 use crate::service::Gateway;
 use messages::labels::Relabel;
 use messages::metadata::{
     BucketSetting, Dataset, DeleteBucket, DropDataset, LookupRange, MAX_SETTING_BYTES,
-    MetadataError, NameDataset, SetObjectAcl,
+    NameDataset, SetObjectAcl,
 };
 use messages::{MetadataService, UsageService};
 use metadata_state::restore::noted_buckets::MAX_DOCUMENT_BYTES;
-use strongroom_metadata::command::{NamespaceCommand, RaiseLevel};
+use strongroom_metadata::command::{Delete, NamespaceCommand};
 use strongroom_metadata::tables::{BUCKET_CHANGES, LIFECYCLES};
 use strongroom_metadata::{
-    AccessList, BucketChange, ClosedBecause, Command, Refusal, Reply, UnknownChanges,
+    AccessList, BucketChange, ClosedBecause, Refusal, Reply, UnknownChanges,
 };
 use types::{Label, codec};
 
@@ -289,26 +289,30 @@ async fn a_deleted_bucket_keeps_its_label_and_gives_way() {
     gateway.lookup("a", LookupRange::All).await.unwrap();
 }
 
-/// Below its feature level nothing is recorded or released, so that earlier builds arrive at the same rows. A restore
-/// says what it cannot know then, and still keeps a raised label.
+/// Below its feature level nothing is recorded or released. The restore of such a backup says what it cannot know, and
+/// still keeps a raised label.
 #[tokio::test(start_paused = true)]
 async fn changes_of_objects_wait_for_their_level() {
-    let machine = Machine::new();
-    machine.apply(Command::Raise(RaiseLevel { level: 7 }));
-    machine.tick(1);
-    let release = NamespaceCommand::ReleaseBucket {
-        bucket: types::BucketId::new(1),
-    };
-    let refused = Reply::Refused(Refusal::LevelTooLow);
-    assert_eq!(machine.namespace(release), refused);
-    let mut gateway = gateway_over(machine).await;
-    let backup = gateway.back_up();
-    gateway.restrict_by_tag("a").await;
-    gateway.delete(gateway.bucket.id, "b").await;
+    let mut gateway = gateway().await;
+    let (server, bucket) = (gateway.server.clone(), gateway.bucket.id);
+    let machine = &server.memory_log().0;
+    let delete = NamespaceCommand::DeleteObject(Delete {
+        request: gateway.request(),
+        bucket,
+        key: key("b"),
+        expected: None,
+    });
+    let backup = at_old_level(machine, 7, || {
+        let backup = gateway.back_up();
+        let release = machine.namespace(NamespaceCommand::ReleaseBucket { bucket });
+        assert_eq!(release, Reply::Refused(Refusal::LevelTooLow));
+        let changes = || Vec::from_iter(BUCKET_CHANGES.scan(&machine.store, &[]).flatten());
+        let before = changes();
+        assert_eq!(machine.namespace(delete), Reply::Done);
+        assert_eq!(changes(), before);
+        backup
+    });
     gateway.give_label("level 1").await;
-    assert_eq!(BUCKET_CHANGES.scan(gateway.store(), &[]).count(), 0);
-    let release = gateway.server.release_bucket(gateway.bucket.id).await;
-    assert_eq!(release, Err(MetadataError::LevelTooLow(8)));
     let access = gateway.restore(&backup).await;
     assert_eq!(access.unknown, UnknownChanges::OfObjects);
     assert_eq!(gateway.present_bucket().await.label, label("level 1"));

@@ -28,18 +28,15 @@ fn ring() -> RingKey {
 }
 
 /// A gateway whose bucket has the objects `a` and `b`.
-async fn gateway_over(machine: Machine) -> Gateway {
-    let mut gateway = Gateway::over_ring(machine, ServerConfig::new(profile()), ring()).await;
+async fn gateway() -> Gateway {
+    let config = ServerConfig::new(profile());
+    let mut gateway = Gateway::over_ring(Machine::raised(), config, ring()).await;
     // The leader turns usage on.
     gateway.passes(10).await;
     for name in ["a", "b"] {
         gateway.write_object(name).await;
     }
     gateway
-}
-
-async fn gateway() -> Gateway {
-    gateway_over(Machine::raised()).await
 }
 
 fn open(sealed: &[u8]) -> AccessList {

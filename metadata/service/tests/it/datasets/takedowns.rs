@@ -90,7 +90,6 @@ impl Corpus {
     /// The numbers of its data set versions descend, so they are not in the order of the revisions.
     async fn new(records: usize, versions: u32) -> Self {
         let (mut gateway, mut all) = (Gateway::new().await, Vec::new());
-        gateway.server.core.raise_level().await.unwrap();
         for number in 0..records {
             let name = format!("{number:03}");
             let (commit, _) = gateway.inline(&name, 5).await;

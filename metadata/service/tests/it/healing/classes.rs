@@ -115,7 +115,7 @@ async fn each_class_has_its_fallback_groups() {
     hall.assert_apart().await;
 }
 
-/// A cluster without flash is laid out by the setting for spinning disks, and only from their feature level on.
+/// A cluster without flash is laid out by the setting for spinning disks.
 #[tokio::test(start_paused = true)]
 async fn spinning_disks_alone_make_a_cluster() {
     let class = DiskClass::Spinning;
@@ -126,23 +126,11 @@ async fn spinning_disks_alone_make_a_cluster() {
         .other_settings
         .set(Setting::SPINNING_PROFILE, setting);
     let keys = Keyring::new(seal::provider::default(), vec![seal::RingKey::random(1)]);
-    // A cluster whose time has moved is not new, and keeps its level.
-    let machine = Machine::new();
-    machine.tick(1);
+    let machine = Machine::raised();
     let server = MetadataServer::start(MemoryLog(machine, Outage::default()), keys, config);
-    for number in 0..12 {
+    for _ in 0..12 {
         let node = server.fleet.admit_node().await.unwrap();
         let id = server.fleet.reserve_disk_id().await.unwrap();
-        if number == 0 {
-            assert!(
-                server
-                    .fleet
-                    .admit_disk(Disk { id, node, class })
-                    .await
-                    .is_err()
-            );
-            server.core.raise_level().await.unwrap();
-        }
         server
             .fleet
             .admit_disk(Disk { id, node, class })

@@ -38,15 +38,7 @@ pub(super) struct Hall {
 impl Hall {
     /// Servers with so many disks each, in racks of `rack` servers. Every group of 4+2 has data.
     pub(super) async fn new(servers: usize, disks: usize, rack: Option<usize>) -> Self {
-        Self::over(Machine::raised(), servers, disks, rack).await
-    }
-
-    pub(super) async fn over(
-        machine: Machine,
-        servers: usize,
-        disks: usize,
-        rack: Option<usize>,
-    ) -> Self {
+        let machine = Machine::raised();
         let mut config = ServerConfig::new(profile());
         let after = SettingValue::Number(HEAL_AFTER);
         config.other_settings.set(Setting::HEAL_AFTER, after);

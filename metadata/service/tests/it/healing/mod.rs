@@ -7,13 +7,12 @@ mod events;
 mod flapping;
 mod hall;
 
-use crate::fixture::{Machine, OverMemoryLog};
+use crate::fixture::Machine;
 use hall::{CALM, DUE, HEAL_AFTER, Hall};
 use messages::UpkeepService;
 use messages::healing::{HealingState, MaintenanceScope, SoleCopy};
-use messages::metadata::MetadataError;
 use std::collections::BTreeSet;
-use strongroom_metadata::command::{ClusterCommand, Command, HealingCommand, RaiseLevel, Tick};
+use strongroom_metadata::command::{ClusterCommand, HealingCommand};
 use strongroom_metadata::{Refusal, Reply};
 use types::placement::{Group, GroupState, Slot};
 use types::size::GIB;
@@ -278,27 +277,10 @@ async fn a_new_disk_takes_one_command() {
     }
 }
 
-/// Below feature level 8 nothing heals, and nothing about it reaches the log. The status says why.
-#[tokio::test(start_paused = true)]
-async fn nothing_heals_during_an_upgrade() {
-    let machine = Machine::new();
-    let (from_ms, elapsed_ms) = (0, 1);
-    machine.apply(Command::Raise(RaiseLevel { level: 7 }));
-    machine.apply(Command::Tick(Tick {
-        from_ms,
-        elapsed_ms,
-    }));
+/// A log from before healing has no command about it.
+#[test]
+fn healing_commands_need_their_level() {
     let pause = ClusterCommand::Healing(HealingCommand::Pause { paused: true });
-    assert_eq!(machine.cluster(pause), Reply::Refused(Refusal::LevelTooLow));
-    let mut hall = Hall::over(machine, 7, 1, None).await;
-    let lost = hall.lose_server(0);
-    let before = hall.table().await;
-    hall.pass(DUE).await;
-    assert_eq!(hall.table().await, before);
-    assert_eq!(hall.state_of(lost).await, Some(HealingState::LevelTooLow));
-    let refused = hall.server.fleet.pause_repairs(true).await;
-    assert_eq!(refused, Err(MetadataError::LevelTooLow(8)));
-    let raise = Command::Raise(RaiseLevel { level: 8 });
-    hall.server.memory_log().0.apply(raise);
-    hall.until_healed(lost).await;
+    let refused = Machine::raised_to(7).cluster(pause);
+    assert_eq!(refused, Reply::Refused(Refusal::LevelTooLow));
 }

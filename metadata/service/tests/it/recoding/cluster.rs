@@ -385,7 +385,6 @@ async fn a_gateway_recodes_nothing_above_its_label() {
 async fn a_coding_that_does_not_fit_is_refused() {
     let gateway = Gateway::new().await;
     let server = &gateway.server;
-    server.core.raise_level().await.unwrap();
     let refusal = async |goal| match server.recoder.start_recoding(gateway.bucket.id, goal).await {
         Err(MetadataError::DisksUnchanged(why)) => why,
         other => panic!("{other:?}"),
@@ -423,7 +422,6 @@ async fn a_coding_that_does_not_fit_is_refused() {
 async fn a_bucket_moves_to_fewer_disks_of_another_class() {
     let gateway = Gateway::new().await;
     let (server, class) = (&gateway.server, DiskClass::Spinning);
-    server.core.raise_level().await.unwrap();
     for _ in 0..3 {
         let node = server.fleet.admit_node().await.unwrap();
         let id = server.fleet.reserve_disk_id().await.unwrap();

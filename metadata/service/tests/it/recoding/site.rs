@@ -73,7 +73,6 @@ impl Site {
         let config = ClientConfig::new(table.disks[0].node);
         let client = Client::start(config, service.clone(), shards.clone());
         client.start_recoding();
-        // Until then a new cluster has the first feature level.
         tokio::time::sleep(Duration::from_secs(25)).await;
         Self {
             gateway,

@@ -72,7 +72,6 @@ impl DiskTrails {
         }
         drop(rows);
         for (name, key) in lacking {
-            core.note_level().await?;
             let now = Some(
                 core.keyring
                     .seal_site_secret(&name, key.for_trail().expose()),
