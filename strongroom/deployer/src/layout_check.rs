@@ -9,7 +9,7 @@ use messages::admin::ServerRole;
 use metadata::disk_weights::DiskWeights;
 use metadata::move_planner::{MoveRules, SlotLayout, find_stuck_group};
 use metadata::racks::Racks;
-use metadata::{fallback_profile, feature_level, group_planner};
+use metadata::{fallback_profile, group_planner};
 use std::collections::{BTreeMap, BTreeSet};
 use types::cluster_settings::{Setting, SettingValue};
 use types::placement::Disk;
@@ -94,24 +94,11 @@ impl<'a> FutureDisks<'a> {
         let refusal = format!(
             "nothing was changed, because the other disks cannot take the data from {names}"
         );
-        let level = self
-            .state
-            .settings
-            .as_ref()
-            .map_or(0, |report| report.level);
-        let rules = MoveRules {
-            last_resort: level >= feature_level::AUTOMATIC_LAYOUT,
-            ..MoveRules::EXACT
-        };
         for &profile in &self.state.profiles {
             let (shards, parity) = (profile.total_shards(), profile.parity_shards());
             ensure!(
-                !self.is_stuck(profile, MoveRules::EXACT),
+                !self.is_stuck(profile),
                 "{refusal}: {profile} takes {shards} disks, with at most {parity} on a server or in a rack. Add a server or disks to the file"
-            );
-            ensure!(
-                !self.is_stuck(profile, rules),
-                "{refusal}: below feature level 8, no server takes more shards of a chunk than it has. Add a server to the file, or upgrade all servers and run: strongroom metadata raise"
             );
         }
         let mut classes = DiskClass::ALL.into_iter();
@@ -153,7 +140,7 @@ impl<'a> FutureDisks<'a> {
     }
 
     /// Tries the drains on groups as the present disks would get them. Operators cannot read the real ones.
-    fn is_stuck(&self, profile: Profile, rules: MoveRules) -> bool {
+    fn is_stuck(&self, profile: Profile) -> bool {
         let present = self.disks.iter().zip(&self.state.disks);
         let present = present.filter(|(_, known)| known.slots > 0);
         let present: Vec<Disk> = present.map(|(disk, _)| disk.clone()).collect();
@@ -173,7 +160,7 @@ impl<'a> FutureDisks<'a> {
             racks: &self.racks,
             groups: &groups.collect(),
         };
-        find_stuck_group(&layout, rules).is_some()
+        find_stuck_group(&layout, MoveRules::EXACT).is_some()
     }
 
     /// A note if the cluster's `spinning_profile` does not fit its spinning disks. The file warns of one that it names itself.

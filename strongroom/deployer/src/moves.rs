@@ -14,11 +14,10 @@ use super::remote::{Server, listens, on_each, servers_of};
 use super::state::{ClusterState, KnownServer};
 use super::steps::{Action, Input, Step, quoted};
 use super::whereabouts::{self, FoundServer};
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use cli::client::cluster::{Cluster, MetadataAddresses};
 use host::server_folder::MOVED_MEMBERS;
 use messages::admin::ServerRole::{Gateway, Metadata};
-use metadata::feature_level;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -140,15 +139,6 @@ pub(super) fn of_other_servers(
     if moved.is_empty() && stale.is_empty() {
         return Ok(Vec::new());
     }
-    ensure!(
-        moved.is_empty()
-            || state
-                .settings
-                .as_ref()
-                .is_some_and(|it| it.level >= feature_level::MOVED_SERVERS),
-        "the file gives servers other addresses, which needs feature level {}: run `strongroom metadata raise`, then apply the file again",
-        feature_level::MOVED_SERVERS
-    );
     let (issuer, members) = (
         certificates::find_issuer(wanted, target)?,
         target.metadata_addresses()?,

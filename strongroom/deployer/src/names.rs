@@ -4,7 +4,6 @@ use super::description::{ClusterDescription, ROLES};
 use super::plan::Plan;
 use super::state::ClusterState;
 use super::steps::{Action, Input, NUMBER, Step};
-use metadata::feature_level;
 use types::server_names::{SERVER_NAME_RULE, ServerNames, is_server_name};
 
 /// Adds them to a plan: first for the servers that exist, then for each new one as soon as it has joined. `state` is
@@ -15,13 +14,6 @@ pub(super) fn add_steps(
     state: Option<&ClusterState>,
     names: &ServerNames,
 ) {
-    let settings = state.and_then(|state| state.settings.as_ref());
-    if settings.is_some_and(|settings| settings.level < feature_level::SERVER_NAMES) {
-        plan.notes.push(
-            "servers get their names once the feature level is raised: run `strongroom metadata raise`, then apply the file again".to_owned(),
-        );
-        return;
-    }
     let mut steps = Vec::new();
     for machine in &wanted.machines {
         let name = machine.name.as_str();
@@ -63,16 +55,16 @@ fn naming(number: &str, name: &str) -> Option<Step> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::plan;
     use super::super::state::KnownServer;
-    use super::super::{plan, settings};
     use super::*;
     use messages::admin::ServerRole;
     use std::path::Path;
     use types::NodeId;
     use types::server_names::NamedServer;
 
-    /// The commands that name servers, and the notes.
-    fn planned(state: Option<&ClusterState>, names: &ServerNames) -> (Vec<String>, String) {
+    /// The commands that name servers.
+    fn planned(state: Option<&ClusterState>, names: &ServerNames) -> Vec<String> {
         let text = "[servers.one]\nroles = [\"metadata\", \"gateway\"]\n[servers.\"it's two\"]\nhost = \"two\"\n\
                     roles = [\"storage\"]\ndisks = [\"/srv/a\"]\n";
         let wanted = ClusterDescription::parse(text, Path::new(".")).unwrap();
@@ -81,15 +73,15 @@ mod tests {
         let steps = plan.steps.iter().map(Step::to_string);
         let named =
             steps.filter_map(|step| Some(step.split_once("strongroom server name ")?.1.to_owned()));
-        (named.collect(), plan.notes.concat())
+        named.collect()
     }
 
-    /// New servers are named, and so are those that an earlier build has deployed, once the feature level allows it.
+    /// New servers are named, and so are existing servers that have no name.
     #[test]
     fn every_server_gets_its_name_once() {
         let mut names = ServerNames::default();
         let joining = [r"NUMBER 'it'\''s two'", "NUMBER one"];
-        assert_eq!(planned(None, &names).0, ["1 one", joining[0], joining[1]]);
+        assert_eq!(planned(None, &names), ["1 one", joining[0], joining[1]]);
 
         let (node, role) = (NodeId::new(7), ServerRole::Metadata);
         let mut state = ClusterState::default();
@@ -99,15 +91,8 @@ mod tests {
             address: Some("one:9011".to_owned()),
             rack: None,
         });
-        state.settings = Some(settings::empty_report(7));
-        let (steps, notes) = planned(Some(&state), &names);
-        assert!(
-            steps.is_empty() && notes.contains("metadata raise"),
-            "{steps:?} {notes}"
-        );
-        state.settings = Some(settings::empty_report(feature_level::SERVER_NAMES));
         assert_eq!(
-            planned(Some(&state), &names).0,
+            planned(Some(&state), &names),
             ["7 one", joining[0], joining[1]]
         );
         names.0.push(NamedServer {
@@ -116,6 +101,6 @@ mod tests {
             role: Some(role),
             removed: false,
         });
-        assert_eq!(planned(Some(&state), &names).0, joining);
+        assert_eq!(planned(Some(&state), &names), joining);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::steps::{Action, Step};
 use super::toml_reader::TomlReader;
+use metadata::feature_level;
 use toml::de::DeTable;
 use types::cluster_settings::{Setting, SettingValues, SettingsReport};
 
@@ -44,13 +45,6 @@ pub(super) fn plan(wanted: &SettingValues, report: &SettingsReport) -> (Vec<Step
         if is_from_init || report.cluster.get(setting) == Some(value) {
             continue;
         }
-        if report.level < setting.level {
-            notes.push(format!(
-                "{setting} cannot be set below feature level {}: upgrade all servers, then run: strongroom metadata raise",
-                setting.level
-            ));
-            continue;
-        }
         let from = present.map(|it| format!(" from {it}")).unwrap_or_default();
         let about = format!("{setting} is set{from} to {value}");
         let words = ["settings", "set", setting.name, &value.to_string()].map(str::to_owned);
@@ -68,9 +62,9 @@ pub(super) fn plan(wanted: &SettingValues, report: &SettingsReport) -> (Vec<Step
 }
 
 /// For a cluster that does not exist yet.
-pub(super) fn empty_report(level: u32) -> SettingsReport {
+pub(super) fn empty_report() -> SettingsReport {
     SettingsReport {
-        level,
+        level: feature_level::KNOWN,
         cluster: SettingValues::default(),
         files: [].into(),
     }
@@ -91,25 +85,22 @@ mod tests {
     /// What differs from the cluster is a step. What cannot be done at once has a note.
     #[test]
     fn a_changed_setting_is_a_step_or_a_note() {
-        for (file, level, step, note) in [
-            ("profile = '4+2'\n[settings]\nbackup_keep = 0x9", 8, "", ""),
-            ("profile = '2+1'", 8, "profile is set from 4+2 to 2+1", ""),
-            ("profile = '2+1'", 7, "", "below feature level 8"),
+        for (file, step, note) in [
+            ("profile = '4+2'\n[settings]\nbackup_keep = 0x9", "", ""),
+            ("profile = '2+1'", "profile is set from 4+2 to 2+1", ""),
             (
                 "[settings]\naudit = true",
-                8,
                 "audit is set from false to true",
                 "",
             ),
             (
                 "[settings]\nbackup_keep = 8",
-                8,
                 "backup_keep is set from 9 to 8",
                 "two operators",
             ),
         ] {
             let report = SettingsReport {
-                level,
+                level: feature_level::KNOWN,
                 cluster: values("[settings]\nbackup_keep = 9"),
                 files: [(NodeId::new(1), Some(values("profile = '4+2'")))].into(),
             };

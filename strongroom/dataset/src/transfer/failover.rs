@@ -172,7 +172,7 @@ pub(super) fn own_gaps(transfers: &Transfers) -> Vec<String> {
     let protection = match mirror.sender_protection.as_ref().zip(transfers.protection.as_ref()) {
         Some((sender, own)) => sender.lacking_in(own),
         None if mirror.demoted => Vec::new(),
-        None => vec!["the sender's policy, retention, locked older versions and default key, if it has any: below feature level 9 a site does not tell".to_owned()],
+        None => vec!["the sender's policy, retention, locked older versions and default key, if it has any: the last transfer was made below feature level 9, and did not tell".to_owned()],
     };
     left_out(shown)
         .into_iter()

@@ -10,7 +10,7 @@ const NEW: &str = "[servers.new]\nroles = ['storage']\ndisks = ['/a', '/b']\n";
 fn cluster(servers: u64, racks: u64, head: &str, tail: &str) -> (ClusterDescription, ClusterState) {
     let mut text = format!("{head}\n[servers.head]\nroles = ['metadata', 'gateway']\n");
     let profile = "4+2".parse().unwrap();
-    let mut settings = empty_report(8);
+    let mut settings = empty_report();
     (settings.cluster).set(Setting::PROFILE, SettingValue::Profile(profile));
     let mut state = ClusterState {
         settings: Some(settings),
@@ -48,22 +48,20 @@ fn a_drain_that_cannot_end_is_refused() {
     let leaving = "leaving = true\n";
     let replaced = format!("{leaving}{NEW}");
     let in_other_rack = format!("{replaced}rack = '1'\n");
-    // servers, racks, the end of the file, feature level, used bytes of each disk, refusal
-    for (servers, racks, tail, level, used, expected) in [
-        (4, 0, leaving, 8, 100, None),
-        (6, 0, leaving, 8, 100, None),
-        (6, 3, leaving, 8, 100, None),
-        (3, 0, &*replaced, 8, 990, None),
-        (3, 0, leaving, 8, 100, Some("from s3: 4+2 takes 6 disks")),
-        (3, 0, "drain = ['/b']", 8, 100, Some("4+2 takes 6 disks")),
-        (3, 3, &*in_other_rack, 8, 100, Some("in a rack")),
-        (6, 0, leaving, 7, 100, Some("metadata raise")),
-        (7, 0, leaving, 7, 100, None),
-        (4, 0, leaving, 8, 640, None),
-        (4, 0, leaving, 8, 650, Some("have room for")),
+    // servers, racks, the end of the file, used bytes of each disk, refusal
+    for (servers, racks, tail, used, expected) in [
+        (4, 0, leaving, 100, None),
+        (6, 0, leaving, 100, None),
+        (6, 3, leaving, 100, None),
+        (3, 0, &*replaced, 990, None),
+        (3, 0, leaving, 100, Some("from s3: 4+2 takes 6 disks")),
+        (3, 0, "drain = ['/b']", 100, Some("4+2 takes 6 disks")),
+        (3, 3, &*in_other_rack, 100, Some("in a rack")),
+        (7, 0, leaving, 100, None),
+        (4, 0, leaving, 640, None),
+        (4, 0, leaving, 650, Some("have room for")),
     ] {
         let (wanted, mut state) = cluster(servers, racks, "", tail);
-        state.settings = Some(empty_report(level));
         for space in state.space.values_mut() {
             (space.used, space.free) = (used, 1000 - used);
         }
@@ -99,7 +97,7 @@ fn another_profile_is_never_passed_over() {
         let in_use = in_use.parse().unwrap();
         (state.profile, state.profiles) = (Some(in_use), vec![in_use]);
         if !tells {
-            state.settings = Some(empty_report(0));
+            state.settings = Some(empty_report());
         }
         let outcome = match FutureDisks::new(&wanted, &state).plan_profile() {
             Ok((step, notes)) => {

@@ -30,7 +30,6 @@ use crate::state::ClusterState;
 use crate::steps::Action;
 use crate::{classes, settings};
 use messages::admin::ServerRole;
-use metadata::feature_level;
 use planner::Planner;
 
 /// The steps from `state` to `wanted`. `None`: there is no cluster yet.
@@ -73,7 +72,7 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
         }
     }
     planner.set_admin(wanted, state);
-    let of_new_cluster = settings::empty_report(feature_level::KNOWN);
+    let of_new_cluster = settings::empty_report();
     let report = state.settings.as_ref().unwrap_or(&of_new_cluster);
     let (steps, notes) = settings::plan(&wanted.settings, report);
     planner.plan.steps.extend(steps);

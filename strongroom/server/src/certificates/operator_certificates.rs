@@ -91,10 +91,7 @@ impl Job<raft::RaftNode> for MadeCertificates {
         else {
             return Ok(Outcome::Idle);
         };
-        // Below feature level 7 the cluster records no certificates.
-        if self.credentials.trust().version() > 0 {
-            self.report_new(&servers, turn).await;
-        }
+        self.report_new(&servers, turn).await;
         self.servers = Some((servers, membership));
         Ok(Outcome::Idle)
     }

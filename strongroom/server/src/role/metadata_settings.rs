@@ -245,7 +245,7 @@ mod tests {
         let keys: MetadataArgs = toml::from_str(text).unwrap();
         let values = keys.setting_values().unwrap();
         let shown = |setting: &Setting| values.get(*setting).unwrap().to_string();
-        // This setting has no key: below its feature level, reclaiming would wait for a copy that nobody writes.
+        // This setting has no key: only the cluster has a value.
         assert!(toml::from_str::<MetadataArgs>("metadata_on_disks = true").is_err());
         let with_key = Setting::ALL
             .iter()

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use host::duration::exact_duration;
+use messages::Destructions;
 use messages::approvals::ApprovalSubject;
 use messages::copies::UNKNOWN_COPIES;
 use messages::destruction::{
@@ -14,8 +15,7 @@ use messages::destruction::{
 };
 use messages::records::MAX_RECORD_VERSIONS;
 use messages::resolution::{Fate, ListLine, Purpose, ResolvedName};
-use messages::takedown::{LIST_LEVEL, ListSummary, pages};
-use messages::{Destructions, MetadataService};
+use messages::takedown::{ListSummary, pages};
 use metadata::Refusal;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -62,7 +62,7 @@ impl Order {
         selection: &Selection,
     ) -> Result<Self> {
         let (mut targets, lines) = selection.find(cluster)?;
-        let mut order = Self::new(cluster, reason, after_ms, &lines, selection.with_related)?;
+        let mut order = Self::of_list(cluster, reason, after_ms, &lines, selection.with_related)?;
         let records = Vec::from_iter(order.resolution.records().cloned());
         let versions = Vec::from_iter(records.iter().flat_map(DestructionTarget::versions));
         let is_long = records.len() > MAX_TARGETS || versions.len() > MAX_RECORD_VERSIONS;
@@ -71,7 +71,7 @@ impl Order {
                 selection.has_only_records(),
                 "a list, or more than {MAX_TARGETS} records or {MAX_RECORD_VERSIONS} object versions, cannot go with --object, --dataset, --bucket, --label or --object-version"
             );
-            return order.with_list_level(cluster);
+            return Ok(order);
         }
         if let Some(id) = selection
             .object_version
@@ -102,7 +102,34 @@ impl Order {
         lines: &[ListLine],
         with_related: bool,
     ) -> Result<Self> {
-        Self::new(cluster, reason, after_ms, lines, with_related)?.with_list_level(cluster)
+        let is_reason =
+            (1..=MAX_REASON).contains(&reason.len()) && !reason.contains(char::is_control);
+        ensure!(
+            is_reason && after_ms <= MAX_WAIT_MS,
+            "{}",
+            Refusal::BadDestruction
+        );
+        let mut resolution = Resolution::default();
+        if !lines.is_empty() {
+            let purpose = Purpose::Select {
+                after_ms,
+                with_related,
+            };
+            resolution = cluster.ask(async |servers: &RemoteMetadata| {
+                Resolution::of(servers, purpose, lines).await
+            })?;
+        }
+        let summary = ListSummary::default().and(&resolution.entries);
+        let subject = Subject::List {
+            summary,
+            is_stored: false,
+        };
+        Ok(Self {
+            reason: reason.to_owned(),
+            after_ms,
+            subject,
+            resolution,
+        })
     }
 
     /// That of a request which waits for its second operator.
@@ -150,53 +177,6 @@ impl Order {
         // What was deleted since the request does not stop the other records of a list.
         order.resolution.outcome.refusal = None;
         Ok(order)
-    }
-
-    fn new(
-        cluster: &Cluster,
-        reason: &str,
-        after_ms: u64,
-        lines: &[ListLine],
-        with_related: bool,
-    ) -> Result<Self> {
-        let is_reason =
-            (1..=MAX_REASON).contains(&reason.len()) && !reason.contains(char::is_control);
-        ensure!(
-            is_reason && after_ms <= MAX_WAIT_MS,
-            "{}",
-            Refusal::BadDestruction
-        );
-        let mut resolution = Resolution::default();
-        if !lines.is_empty() {
-            let purpose = Purpose::Select {
-                after_ms,
-                with_related,
-            };
-            resolution = cluster.ask(async |servers: &RemoteMetadata| {
-                Resolution::of(servers, purpose, lines).await
-            })?;
-        }
-        let summary = ListSummary::default().and(&resolution.entries);
-        let subject = Subject::List {
-            summary,
-            is_stored: false,
-        };
-        Ok(Self {
-            reason: reason.to_owned(),
-            after_ms,
-            subject,
-            resolution,
-        })
-    }
-
-    fn with_list_level(self, cluster: &Cluster) -> Result<Self> {
-        let level =
-            cluster.ask(async |servers: &RemoteMetadata| Ok(servers.feature_level().await?))?;
-        ensure!(
-            level >= LIST_LEVEL,
-            "a list, or more than {MAX_TARGETS} records, needs feature level {LIST_LEVEL}; see `strongroom metadata raise`"
-        );
-        Ok(self)
     }
 
     fn with_targets(mut self, targets: Vec<DestructionTarget>) -> Self {

@@ -9,8 +9,8 @@ use cli::output::json_text::write_json;
 use client::RemoteMetadata;
 use cluster_status::recoding;
 use host::stdout::write_line;
+use messages::Recodings;
 use messages::recoding::{RecodeGoal, Recoding, RecodingStatus};
-use messages::{MetadataService, Recodings};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -113,12 +113,6 @@ async fn start(
     goal: RecodeGoal,
     wait: bool,
 ) -> Result<()> {
-    // An earlier server would ignore it.
-    ensure!(
-        goal.wanted_cut().is_none() || servers.feature_level().await? >= Cut::FEATURE_LEVEL,
-        "--cut needs feature level {}; see `strongroom metadata raise`",
-        Cut::FEATURE_LEVEL
-    );
     let only = buckets.one(servers).await?;
     let present = async || match &buckets.name {
         Some(name) => buckets_among(servers, &[name.as_str()].into()).await,
