@@ -150,7 +150,7 @@ enum Command {
     Tenant(access_commands::tenant::Options),
     /// Add, list and remove users
     User(access_commands::user::Options),
-    /// Find stored policy statements that never apply, or whose effect changes with the upgrade
+    /// Find stored policy statements that can never apply
     Policy(access_commands::policy::Options),
     /// Add, approve, list, rotate, disable and remove access keys
     Key(access_commands::key::Options),

@@ -182,8 +182,6 @@ impl Foundation {
             upkeep,
             setup: Some(Arc::new(AdminRoutes {
                 servers: Arc::clone(&self.metadata),
-                cluster: self.settings.cluster,
-                home: self.home.clone(),
             })),
         };
         let storage = RunningStorageServer::start(config, servers).await?;

@@ -10,7 +10,6 @@ use gateway::{
     IdentityProvider, LeaderConfig, Limits, SharingConfig, StatusReporter, TlsEndpoint,
     TrustedProxies,
 };
-use host::accounts::DEFAULT_TENANT;
 use host::background_task::BackgroundTask;
 use messages::ShardStore;
 use messages::checkup::DiskProbes;
@@ -109,9 +108,6 @@ impl GatewayPart {
                 listen: config.admin,
                 report,
                 operations,
-                accounts: Arc::clone(&servers) as _,
-                usages: Arc::clone(&servers) as _,
-                tenant: DEFAULT_TENANT,
             }),
             region: config.region,
             sharing: config.sharing,
