@@ -266,20 +266,6 @@ def test_an_item_with_another_etag_is_missing(either: Store) -> None:
     assert found == [body, Missing(412, "PreconditionFailed")]
 
 
-def test_a_gateway_that_knows_no_etags_still_gets_other_batches(
-    store: Store, s3: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(client, "_without_etags", {})
-    refusal = b"<Error><Code>InvalidRequest</Code><Message>unknown field `etag`</Message></Error>"
-    keys, bodies = fill(store, 3)
-    items = [Item(key, etag=store.tag(f"corpus/{key}")) for key in keys]
-    with monkeypatch.context() as earlier:
-        earlier.setattr(Handler, "_stream", lambda handler, *_: handler._answer(400, refusal))
-        assert s3.get("corpus", items) == s3.get("corpus", items) == bodies
-    assert s3.get("corpus", keys) == bodies
-    assert store.requests == {"batch": 2, "GET": 6}
-
-
 def test_a_stale_index_is_no_missing_item(
     store: Store, s3: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -15,7 +15,7 @@ from recorded import ASSUMED, WEB, configure, process_output, write_key
 
 from strongroom import Client, UnavailableError
 
-LATE = "the session has expired, and was not renewed: down. The login is still good; try again"
+LATE = "the session has expired, and was not renewed: down. Try again later [RenewalLate]"
 ENDED = "your login is no longer valid: it has expired"
 
 
@@ -99,12 +99,11 @@ def test_refused_credentials_are_fetched_again_once(
 @pytest.mark.parametrize(
     ("message", "patience", "error"),
     [
-        ("other words [RenewalLate]", 60, None),
         (LATE, 60, None),
         (LATE, 0, UnavailableError),
         (ENDED, 60, CredentialRetrievalError),
     ],
-    ids=["by its code", "late", "too late", "ended"],
+    ids=["late", "too late", "ended"],
 )
 def test_only_a_login_that_is_still_good_is_waited_for(
     store: Store,
@@ -128,7 +127,7 @@ def test_only_a_login_that_is_still_good_is_waited_for(
         client.get("corpus", ["a"])
     failure.write_text(message)
     if error:
-        with pytest.raises(error, match=message):
+        with pytest.raises(error, match=re.escape(message)):
             client.get("corpus", ["a"])
     assert client.get("corpus", ["a"]) == [b"1"]
     assert not failure.exists()

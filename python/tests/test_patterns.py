@@ -55,7 +55,7 @@ def test_patterns_select_what_bash_selects(store: Store, tmp_path: Path) -> None
     for pattern, line in zip(patterns, lines, strict=True):
         wanted = sorted(set(line.split()).intersection(KEYS))
         refusals: list[str] = []
-        found = [key for key, words in matching(pattern, KEYS, "", refusals) if words]
+        found = [key for key, _ in matching(pattern, KEYS, "", refusals)]
         assert found == wanted, pattern
         if 0 < len(wanted) < 6 and start_of(pattern) != pattern and compared < 12 and not refusals:
             compared += 1

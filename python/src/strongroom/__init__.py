@@ -17,6 +17,7 @@ strongroom.filesystem   strongroom:// for fsspec
 from strongroom.batch import Item, Missing
 from strongroom.buffers import Buffers
 from strongroom.client import Client, models
+from strongroom.earlier import pickles as _pickles  # noqa: F401 - lets earlier pickles load
 from strongroom.errors import (
     ChangedDataError,
     DamagedCheckpointError,

@@ -30,7 +30,6 @@ from strongroom.gateways.routing import asking
 from strongroom.memory_file import RequestBody
 from strongroom.near.reads import NearReads
 from strongroom.outage import Outage, error_code, is_renewal_late, may_pass, status
-from strongroom.reasons import Reason
 from strongroom.response import Response
 from strongroom.session import Environment, environment, open_s3
 from strongroom.session import models as models
@@ -56,8 +55,6 @@ JOB_VARIABLES = ("AWS_SDK_UA_APP_ID", "SLURM_JOB_NAME", "PBS_JOBNAME", "LSB_JOBN
 
 _without_batches: dict[str, float] = {}
 """By endpoint, the time until which it is not asked for batches."""
-_without_etags: dict[str, float] = {}
-"""The same for batches with ETags, which gateways of earlier releases refuse."""
 _reached: set[str] = set()
 """The endpoints that have answered any client of this process."""
 _defaults: WeakValueDictionary[tuple[str | None, Environment], Client] = WeakValueDictionary()
@@ -368,18 +365,11 @@ class Client:
         endpoint = self.s3.meta.endpoint_url
         if time.monotonic() < _without_batches.get(endpoint, 0):
             return None
-        if time.monotonic() < _without_etags.get(endpoint, 0) and any(
-            not isinstance(item, str) and item.etag is not None for item in items
-        ):
-            return None
         try:
             return self._ask_batch(bucket, items)
         except ClientError as error:
             if not _is_refusal_of("BatchGetObjects", error):
                 raise
-            if error_code(error) == "InvalidRequest" and Reason.BatchEtagUnknown.is_in(error):
-                _without_etags[endpoint] = time.monotonic() + ASKED_AGAIN
-                return None
             refusal = error
         # Either the store does not know the call, or something is wrong with an item. Nothing is
         # wrong with this one, whether it exists or not.

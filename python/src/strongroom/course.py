@@ -17,7 +17,6 @@ import logging
 import math
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterator
 from itertools import product
 from typing import Any
 
@@ -131,22 +130,6 @@ def with_new_files(samples: Samples[Any], seed: int | None, place: Place) -> Sam
     mixture.slots, mixture.former = samples.slots, samples.former
     mixture.recipe = mixture.recipe._replace(drawn=drawn, since=place, first=number)
     return mixture
-
-
-def earlier_forms(samples: Samples[Any]) -> Iterator[Samples[Any]]:
-    """What release 0.3 may have made of the program's sources. It could overlook the files that a
-    stored index lacks, and `Objects` read every key with its prefix.
-    """
-
-    def changed(it: Samples[Any], change: Callable[[Source[Any]], Any]) -> Samples[Any]:
-        if isinstance(it, Mixture):
-            return it.with_sources([changed(source, change) for source in it.sources])
-        return (change(it) or it) if isinstance(it, Source) else it
-
-    yield samples
-    yield changed(samples, lambda it: it.as_indexed())
-    yield (earlier := changed(samples, lambda it: it._as_earlier()))
-    yield changed(earlier, lambda it: it.as_indexed())
 
 
 def guards_of(samples: Samples[Any]) -> list[Guard]:

@@ -19,7 +19,6 @@ from botocore.exceptions import ConnectionError as NoConnectionError
 from urllib3.exceptions import HTTPError
 
 from strongroom.errors import BrokenAnswerError, UnavailableError
-from strongroom.reasons import Reason
 
 FIRST_PAUSE = 0.1
 LONGEST_PAUSE = 5.0
@@ -73,8 +72,11 @@ def may_pass(error: Exception) -> bool:
 
 
 def is_renewal_late(error: Exception) -> bool:
-    """Whether a login's session has expired while the gateways or the directory were down."""
-    return isinstance(error, CredentialRetrievalError) and Reason.RenewalLate.is_in(error)
+    """Whether a login's session has expired while the gateways or the directory were down.
+
+    botocore passes on only the text of a `credential_process`. `types/src/reason.rs` has the code.
+    """
+    return isinstance(error, CredentialRetrievalError) and "[RenewalLate]" in str(error)
 
 
 def error_code(error: ClientError) -> str:

@@ -11,6 +11,7 @@ from os.path import commonprefix
 from typing import Any, NamedTuple
 
 from strongroom.client import Client
+from strongroom.earlier.patterns import RULES_OF_0_4, RULES_OF_0_5
 from strongroom.errors import ErasedError
 from strongroom.guard import Guard, after_reopening
 from strongroom.index import opening
@@ -19,7 +20,7 @@ from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
 from strongroom.index.lookup import Index
 from strongroom.index.opening import as_folder, guard_of, stored_index, survey_of
 from strongroom.index.other_files import is_data
-from strongroom.index.patterns import WILDCARD, matching, start_of
+from strongroom.index.patterns import WILDCARD, Rules, start_of
 from strongroom.index.pins import changed_file, earlier_files, earlier_index, spread
 from strongroom.index.selection import is_pattern
 from strongroom.index.survey import Survey, names_held_out
@@ -74,18 +75,18 @@ class Objects(Source[Object]):
         self._index: Index | None = None
         if keys is None and isinstance(prefix, str):
             self._listed = prefix, index
-            self._list(prefix, index)
-            if data_only and not len(self):
+            self._list(prefix, index, Rules())
+            if not len(self):
                 self._list_for_a_state(prefix, index)
         else:
             self.keys = Names(prefix if keys is None else keys)
         if self._index is None and not self.keys:
             raise FileNotFoundError(f"s3://{bucket}/{prefix} has no objects")
 
-    def _list(self, prefix: str, use_stored: bool) -> None:
-        origin, is_earlier = self._origin.plain(), self._is_earlier and not self._has_shell_patterns
+    def _list(self, prefix: str, use_stored: bool, rules: Rules) -> None:
+        origin = self._origin.plain()
         is_prefix = not is_pattern(origin, prefix)
-        start = prefix if is_prefix else start_of(prefix, is_earlier=is_earlier)
+        start = prefix if is_prefix else rules.start_of(prefix)
         if is_prefix and self._data_only:
             start = as_folder(start)
         kind, folder = ObjectKind(start, data_only=self._data_only), Folder(origin, start)
@@ -95,9 +96,7 @@ class Objects(Source[Object]):
         if stored.index is None:
             keys = (start + each.name for each in stored.listing if kind.is_shard(each))
             if not is_prefix:
-                found = matching(
-                    prefix, keys, origin.address(prefix), refusals, is_earlier=is_earlier
-                )
+                found = rules.matching(prefix, keys, origin.address(prefix), refusals)
                 keys = (key for key, _ in found)
             survey = Survey(kind)
             self._index, self.keys = None, Names(_surveyed(keys, survey, parent))
@@ -110,10 +109,10 @@ class Objects(Source[Object]):
         self._guard = guard_of(kind, folder, refusal or "".join(refusals[:1]), stored.comparison)
 
     def _list_for_a_state(self, prefix: str, use_stored: bool) -> None:
-        """There is no such folder, but a run of an earlier release may have read the prefix."""
+        """It names no data, but a run of an earlier release may have read keys by it."""
         self._data_only = False
         del self.keys
-        self._list(prefix, use_stored)
+        self._list(prefix, use_stored, RULES_OF_0_5)
         origin = self._origin
         if self._index is None and self.keys[:1] == [prefix] and not prefix.endswith("/"):
             self._data_only, self.keys, self._guard = True, Names([prefix]), None
@@ -180,7 +179,10 @@ class Objects(Source[Object]):
             return None
         other = self._with(None, ())
         del other.keys
-        other._list(*self._listed)
+        rules = Rules() if self._data_only else RULES_OF_0_5
+        if self._is_earlier and not self._has_shell_patterns:
+            rules = RULES_OF_0_4
+        other._list(*self._listed, rules)
         # A prefix that is no folder may be the key of a file.
         return other if len(other) else None
 

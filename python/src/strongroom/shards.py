@@ -21,17 +21,16 @@ from strongroom import tar
 from strongroom.batch import Item
 from strongroom.call import erased_error
 from strongroom.client import Client
+from strongroom.earlier import INDEX
+from strongroom.earlier.shard_listing import ListedShards
 from strongroom.errors import ErasedError
 from strongroom.guard import Guard
 from strongroom.index.kind import Entry, Folder, Identity, Kind, Listed, Scan
 from strongroom.index.lookup import Index
-from strongroom.index.opening import as_folder, guard_of, guarded_index, named_index, stored_index
-from strongroom.index.other_files import refuse_compressed
+from strongroom.index.opening import as_folder, guarded_index, named_index, stored_index
 from strongroom.index.source import IndexedSource
-from strongroom.index.survey import Survey
 from strongroom.reads import Origin, Reads, changed
-from strongroom.shard_index import INDEX, key_hash
-from strongroom.shard_listing import ListedShards
+from strongroom.shard_index import key_hash
 from strongroom.shard_scan import scan
 from strongroom.source import Undecodable
 from strongroom.tar import BLOCK
@@ -54,8 +53,6 @@ class Shards(IndexedSource[Sample]):
     Extensions are returned in lower case.
     """
 
-    _listed_guard: Guard | None = None
-
     def __init__(
         self,
         bucket: str,
@@ -73,13 +70,8 @@ class Shards(IndexedSource[Sample]):
             there = stored_index(kind, folder, use_stored=index)
             found = {each.name: each for each in there.listing}
             if index and there.index is None and INDEX in found:
-                refuse_compressed(kind, folder, found)
-                self._shards, self.prefix = ListedShards(folder, found), folder.prefix
-                earlier = self._shards.index
-                self._identity = len(earlier), earlier.fingerprint, earlier.contents
-                survey = Survey(kind, kind.shards(found))
-                refusal = there.stale or survey.refusal(folder, absent=next(survey.absent(), ""))
-                self._listed_guard = guard_of(kind, folder, refusal)
+                self._shards = listed = ListedShards(kind, folder, found, there.stale)
+                self.prefix, self._identity = folder.prefix, listed.index.identity()
                 return
             there.listing = found.values()
             stored = guarded_index(kind, folder, there, index)
@@ -92,7 +84,7 @@ class Shards(IndexedSource[Sample]):
 
     @property
     def _guard(self) -> Guard | None:
-        return self._listed_guard if isinstance(self._shards, ListedShards) else super()._guard
+        return self._shards.guard
 
     @property
     def address(self) -> str:

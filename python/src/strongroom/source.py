@@ -7,12 +7,12 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar, overload
 
+from strongroom.earlier.split_files import SplitFiles
 from strongroom.errors import ErasedError
 from strongroom.guard import Guard
 from strongroom.order import Permutation
 from strongroom.part import Part
 from strongroom.reads import Reads, run, together
-from strongroom.split_files import SplitFiles
 
 S = TypeVar("S")
 Order = Callable[[int], Any]

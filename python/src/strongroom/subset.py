@@ -1,7 +1,7 @@
 """The two parts of a source that is split for training and validation.
 
 Each file is split by itself. Up to release 0.5, the source was split as a whole, and the state of
-such a run changes both parts back to that (`split_files`).
+such a run changes both parts back to that (`earlier.split_files`).
 """
 
 from __future__ import annotations
@@ -11,6 +11,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, TypeVar
 
+from strongroom.earlier.split_files import SplitFiles
+from strongroom.earlier.states import with_files
 from strongroom.errors import ChangedDataError
 from strongroom.guard import Guard
 from strongroom.part import Part, Ranges
@@ -31,7 +33,6 @@ from strongroom.source import (
     reads_of,
     sample_bytes_of,
 )
-from strongroom.split_files import SplitFiles
 
 S = TypeVar("S")
 
@@ -300,23 +301,9 @@ class Subset(Source[S]):
         if not self._is_settled and changed_splits(self):
             source = self._given or self._source
             if (pin := self._splits[0].pin()) and not isinstance(source, Subset):
-                source = _with_files(source, pin)
+                source = with_files(source, pin)
             self._given = self._source = source
             self._part = even_sides(len(source), self._validation, self._seed)[self._is_held]
             self.follows_readers = source.follows_readers
             self._by_file, self._refusal, self._is_settled = False, None, True
         return self
-
-
-def _with_files(source: Source[S], pin: Any) -> Source[S]:
-    def has_files(it: Source[S] | None) -> bool:
-        # A pin ends with options such as the length of windows, which this source need not share.
-        return bool(it and (it.pin() == pin or (pin[1] and it.pin()[:2] == pin[:2])))
-
-    if has_files(source):
-        return source
-    found = source.pinned(pin)
-    if found is None and not has_files(found := source._as_earlier()):
-        raise ChangedDataError(f"{source.address}: a file of the run was changed or removed")
-    assert found is not None
-    return found

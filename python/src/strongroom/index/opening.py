@@ -15,6 +15,7 @@ from itertools import chain, islice
 from botocore.exceptions import ClientError
 
 from strongroom.client import Client
+from strongroom.earlier.patterns import EarlierNames, select_for_any_run
 from strongroom.errors import StaleIndexError
 from strongroom.guard import Guard
 from strongroom.index.build import (
@@ -30,9 +31,9 @@ from strongroom.index.coverage import Comparison, difference
 from strongroom.index.kind import Entry, Folder, Kind, Listed
 from strongroom.index.lookup import Index, read_catalog
 from strongroom.index.other_files import check_files, passed_over
-from strongroom.index.patterns import WILDCARD, EarlierNames
+from strongroom.index.patterns import WILDCARD
 from strongroom.index.pins import spread
-from strongroom.index.selection import files_of_shard, is_pattern, select
+from strongroom.index.selection import files_of_shard, is_pattern
 from strongroom.index.survey import Survey
 from strongroom.outage import error_code
 from strongroom.reads import Origin, run
@@ -88,7 +89,7 @@ def reopen_index(index: Index) -> Index:
     if index.is_stored and not index.named:
         return _folder_index(kind, folder, index.use_stored)
     if index.named:
-        _, shards, found, refusal = select(kind, folder.origin, index.named)
+        (_, shards, found, refusal), _ = select_for_any_run(kind, folder.origin, index.named)
     else:
         listing = listed(folder, folder.origin.client.listing(folder.origin.bucket, folder.prefix))
         found = {each.name: each for each in listing}
@@ -227,11 +228,12 @@ def _folder_index(kind: Kind, folder: Folder, use_stored: bool) -> Index:
 
 
 def _selected_index(kind: Kind, origin: Origin, named: Sequence[str], use_stored: bool) -> Index:
-    folder, shards, found, refusal = select(kind, origin, named)
+    (folder, shards, found, refusal), unmatched = select_for_any_run(kind, origin, named)
     stored = _catalog(kind, folder) if use_stored else None
     is_cheap = stored is not None and stored.head.shards <= max(MOST_EXTENDED, 100 * len(shards))
     index = _from_entries(kind, folder, shards, found, stored if is_cheap else None)
-    index.named, index.use_stored, index.guard = named, use_stored, guard_of(kind, folder, refusal)
+    index.named, index.use_stored = named, use_stored
+    index.guard = guard_of(kind, folder, unmatched or refusal)
     return index
 
 

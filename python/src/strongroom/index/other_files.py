@@ -6,8 +6,8 @@ import logging
 import re
 from itertools import islice
 
+from strongroom.earlier import INDEX
 from strongroom.index.kind import SUFFIX, Folder, Kind, Listed, is_hidden
-from strongroom.shard_index import INDEX
 
 COMPRESSED = re.compile(r"\.(gz|gzip|bz2?|xz|zstd?|lz[4o]?|lzma|br|sz|z|zip)\Z", re.IGNORECASE)
 COMPRESSED_TAR = re.compile(r"\.t(ar|gz|az|bz2?|b2|xz|zst|lz|z2?)\Z", re.IGNORECASE)

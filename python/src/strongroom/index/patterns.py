@@ -9,16 +9,13 @@ No wildcard matches the dot at the beginning of a name.
 
 from __future__ import annotations
 
-import logging
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
 WILDCARD = re.compile(r"\\?[*?]|\\?\[[^/]+\]|\\?\{.*(?:,|\.\.).*\}")
-EARLIER_WILDCARD = re.compile(r"(\*\*/|\*+|\?|\[!?[^\]/]+\]|\{\d+\.\.\d+\}|\{[^{}]*,[^{}]*\})")
 NUMBERS = re.compile(r"\{(\d+)\.\.(\d+)\}")
 SEQUENCE = re.compile(r"\{(\d+\.\.\d+|[a-z]\.\.[a-z]|[A-Z]\.\.[A-Z])(?:\.\.-?(\d+))?\}")
 TOKEN = re.compile(
@@ -28,16 +25,10 @@ TOKEN = re.compile(
 )
 CLASSES = {"digit": "0-9", "lower": "a-z", "upper": "A-Z", "alpha": "a-zA-Z", "alnum": "a-zA-Z0-9"}
 CLASSES |= {"xdigit": "0-9a-fA-F", "space": r"\s", "blank": r" \t", "punct": r"!-/:-@\[-`{-~"}
-JOINED_STARS = re.compile(r"[^/{,]\*\*|\*\*[^/,}]")
+JOINED_STARS = re.compile(r"(?<=[^/{,])\*\*+|\*\*+(?=[^/,}])")
 ENDING = re.compile(r"[a-zA-Z][\w.]*")
 NO_FIRST_DOT = r"(?!(?<![^/])\.)"
 FOLDERS = r"(?:(?!\.)[^/]*/)*"
-
-_log = logging.getLogger(__name__)
-
-
-class EarlierNames(list[str]):
-    """Keys and patterns that select as release 0.4 did, for a run that has begun with it."""
 
 
 class Word(NamedTuple):
@@ -55,60 +46,50 @@ class Word(NamedTuple):
         return not WILDCARD.search(NUMBERS.sub("", self.text))
 
 
-def start_of(pattern: str, *, is_earlier: bool = False) -> str:
+Matches = Iterator[tuple[str, list[Word]]]
+
+
+def start_of(pattern: str) -> str:
     """What every matching key begins with."""
-    if is_earlier:
-        return EARLIER_WILDCARD.split(pattern, maxsplit=1)[0]
     start, *rest = WILDCARD.split(pattern, maxsplit=1)
     return start.partition("\\")[0] if rest else start
 
 
-def matching(
-    pattern: str,
-    keys: Iterable[str],
-    address: str,
-    refusals: list[str],
-    *,
-    is_earlier: bool = False,
-) -> Iterator[tuple[str, list[Word]]]:
-    """The selected keys, each with the words that match it. A key has no words if the rules of
-    release 0.4 have selected it. After the last key, `refusals` says which files are missing.
-    `address` names the pattern in messages.
+def matching(pattern: str, keys: Iterable[str], address: str, refusals: list[str]) -> Matches:
+    """The selected keys, each with the words that match it. After the last key, `refusals` says
+    which files are missing. `address` names the pattern in messages.
     """
-    earlier = _EarlierPattern(pattern)
-    if is_earlier:
-        yield from ((key, []) for key in keys if earlier.matches(key))
-        return
+    deeper, has_joined_stars = JOINED_STARS.subn("{*,*/**/*}", pattern)
     try:
         words = [_word(*each) for each in _expanded(pattern)]
+        crossing = [_word(*each) for each in _expanded(deeper)] if has_joined_stars else []
     except re.error as error:
         raise ValueError(f"{pattern!r} is no pattern: {error.msg}") from None
     used: dict[tuple[str, ...], set[tuple[int, ...]]] = defaultdict(set)
-    dropped = []
+    left_out = ""
     for key in keys:
         found = [(word, match) for word in words if (match := word.expression.fullmatch(key))]
         for word, match in found:
             used[word.needed].add(tuple(map(int, match.groups())))
         if found:
             yield key, [word for word, _ in found]
-        elif earlier.matches(key) and "/." not in "/" + key[len(start_of(pattern)) :]:
-            dropped.append(key)
-    if dropped and not used:
-        _log.warning("%s matches no file in a shell. It selects as in release 0.4", address)
-        yield from ((key, []) for key in dropped)
-    elif dropped and JOINED_STARS.search(pattern):
+        elif not left_out and any(word.expression.fullmatch(key) for word in crossing):
+            left_out = key
+    if used and left_out:
         refusals.append(
-            f"{address} would leave out {dropped[0]}, because only **/ crosses folders. Write **/* "
+            f"{address} would leave out {left_out}, because only **/ crosses folders. Write **/* "
             "for all folders, or * for one"
         )
-    elif dropped:
-        text = "%s selects as a shell does. Release 0.4 also took %d other files, such as %s"
-        _log.warning(text, address, len(dropped), dropped[0])
     if used and (unused := next(_unused(words, used), None)):
         refusals.append(
             f"{address} matches no file with {' and '.join(map(str, unused))}. Upload the missing "
             "files, or name only those that exist"
         )
+
+
+class Rules(NamedTuple):
+    start_of: Callable[[str], str] = start_of
+    matching: Callable[[str, Iterable[str], str, list[str]], Matches] = matching
 
 
 def _unused(
@@ -210,34 +191,3 @@ def _brackets(inner: str) -> str:
             raise re.error(f"[:{name}:] is not supported")
         letters += CLASSES[name] if name else f"{re.escape(first)}-{re.escape(last or first)}"
     return f"(?!/)[{negation}{letters}]"
-
-
-class _EarlierPattern:
-    """The rules of release 0.4. Saved states depend on them, so they must stay as they are."""
-
-    def __init__(self, text: str) -> None:
-        self._ranges: list[range] = []
-        self._whole = re.compile("(?!)")
-        parts = enumerate(EARLIER_WILDCARD.split(text))
-        whole = "".join(self._expression(it) if at % 2 else re.escape(it) for at, it in parts)
-        with suppress(re.error):
-            self._whole = re.compile(whole, re.DOTALL)
-
-    def matches(self, key: str) -> bool:
-        found = self._whole.fullmatch(key)
-        return found is not None and all(
-            int(it) in allowed for it, allowed in zip(found.groups(), self._ranges, strict=True)
-        )
-
-    def _expression(self, wildcard: str) -> str:
-        inner = wildcard[1:-1]
-        if wildcard[0] == "[":
-            letters = re.escape(inner.removeprefix("!")).replace(r"\-", "-")
-            return f"[^/{letters}]" if inner[0] == "!" else f"[{letters}]"
-        if wildcard[0] == "{" and "," in inner:
-            return f"(?:{'|'.join(map(re.escape, inner.split(',')))})"
-        if wildcard[0] == "{":
-            first, last = inner.split("..")
-            self._ranges.append(range(int(first), int(last) + 1))
-            return f"([0-9]{{{len(first)},{max(len(first), len(last))}}})"
-        return {"**/": "(?:.*/)?", "*": "[^/]*", "?": "[^/]"}.get(wildcard, ".*")

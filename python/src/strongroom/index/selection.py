@@ -18,7 +18,7 @@ from botocore.exceptions import ClientError
 from strongroom.index.build import listed
 from strongroom.index.kind import SUFFIX, Folder, Kind, Listed, is_hidden, table_name
 from strongroom.index.other_files import check_files, passed_over
-from strongroom.index.patterns import WILDCARD, EarlierNames, Word, matching, start_of
+from strongroom.index.patterns import WILDCARD, Rules, Word, start_of
 from strongroom.index.survey import Survey, names_held_out
 from strongroom.outage import error_code, status
 from strongroom.reads import Origin
@@ -52,12 +52,11 @@ def is_pattern(origin: Origin, prefix: str) -> bool:
     return first is None
 
 
-def select(kind: Kind, origin: Origin, wanted: Sequence[str]) -> Selection:
+def select(kind: Kind, origin: Origin, wanted: Sequence[str], rules: Rules) -> Selection:
     keys = [each.removeprefix(origin.address("")) for each in wanted]
     if not keys:
         raise ValueError("the list of files is empty")
-    is_earlier = isinstance(wanted, EarlierNames)
-    common = commonprefix([start_of(key, is_earlier=is_earlier) for key in keys])
+    common = commonprefix([rules.start_of(key) for key in keys])
     folder = Folder(origin, common[: common.rfind("/") + 1])
     names = [key[len(folder.prefix) :] for key in keys]
     by_parent = defaultdict(list)
@@ -71,7 +70,7 @@ def select(kind: Kind, origin: Origin, wanted: Sequence[str]) -> Selection:
         near = {each.name: each for each in _near(kind, folder, parent, own)}
         found |= near
         for name in own:
-            chosen |= _matching(kind, folder, name, near, refusals, is_earlier)
+            chosen |= _matching(kind, folder, name, near, refusals, rules)
         if any(name not in near for name in own):
             below = Folder(origin, folder.prefix + parent)
             inside = (each._replace(name=each.name[len(parent) :]) for each in near.values())
@@ -131,12 +130,7 @@ def _near(kind: Kind, folder: Folder, parent: str, names: list[str]) -> Iterable
 
 
 def _matching(
-    kind: Kind,
-    folder: Folder,
-    name: str,
-    near: dict[str, Listed],
-    refusals: list[str],
-    is_earlier: bool,
+    kind: Kind, folder: Folder, name: str, near: dict[str, Listed], refusals: list[str], by: Rules
 ) -> dict[str, Listed]:
     if name in near:
         if not kind.has_suffix(name):
@@ -147,7 +141,7 @@ def _matching(
     if not WILDCARD.search(name):
         raise FileNotFoundError(f"{folder.address(name)} is named, and is no file")
     keys = (key for key in near if not key.endswith(SUFFIX))
-    words = dict(matching(name, keys, folder.address(name), refusals, is_earlier=is_earlier))
+    words = dict(by.matching(name, keys, folder.address(name), refusals))
     found = {key: near[key] for key in words}
     # Without an ending, a pattern means the files that the kind would take from a folder.
     shards = kind.shards(found)

@@ -16,12 +16,12 @@ from operator import sub
 from typing import Any, NamedTuple
 from zlib import crc32
 
+from strongroom.earlier import INDEX
 from strongroom.index.kind import PIECE_BYTES, Entry, Folder, Identity, Kind, Listed, Scan
 from strongroom.index.table import SPAN
 from strongroom.lines import names
 from strongroom.lines.compression import Decompression, compression_of
 from strongroom.lines.text import CONVERT, LINE_ENDS, lines_in, refuse_document
-from strongroom.shard_index import INDEX
 
 WIDE_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 BLOCK_BYTES = 2 << 20

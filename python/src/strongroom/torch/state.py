@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from strongroom import course
 from strongroom.cursor import Place
+from strongroom.earlier.states import earlier_forms
 from strongroom.errors import ChangedDataError
 from strongroom.mixture import Mixture
 from strongroom.saved_identity import describe, has_samples, replaced_version
@@ -85,7 +86,7 @@ class SavedRun:
             raise ChangedDataError(f"the version was removed and named again: {replaced}")
         found: tuple[Samples[Any] | None, Place] | None
         if self._record is None:
-            ways = course.earlier_forms(given)
+            ways = earlier_forms(given)
             found = next((it for it in ways if has_samples(self._identity, it)), None), self.place
             for guard in () if found[0] is None else course.guards_of(given):
                 guard.resume(compares=False)
