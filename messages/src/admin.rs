@@ -469,9 +469,6 @@ service! {
         /// leader.
         #[call(Idempotent, by: Operator, audit: Routine, scope: none)]
         fn backed_up(by: NodeId, name: String) -> BackupProgress;
-        /// Writes a whole backup in one call. It is refused if it takes longer than a call may take.
-        #[call(NotRepeatable, by: Operator, audit: Command, scope: none)]
-        fn backup(name: String) -> BackupInfo;
         /// Whether no data is deleted from disks since a restore.
         #[call(Idempotent, by: Operator | Monitor, audit: Routine, scope: none)]
         fn held() -> Option<DeletionHold>;

@@ -422,7 +422,6 @@ fn member_calls(line: &Line) {
     send(line.raise_level(Some(2)));
     send(line.begin_backup("monday".into()));
     send(line.backed_up(NODE, "monday".into()));
-    send(line.backup("monday".into()));
     send(line.held());
     send(line.release());
     send(line.drain_disk(DISK, true));

@@ -38,7 +38,9 @@ impl Job<Audit> for TrailMoves {
     async fn step(&mut self, audit: &Arc<Audit>, _: &Turn) -> Result<Outcome, Failure> {
         let recorder = audit.recorder.get().ok_or("there is no audit trail")?;
         let moved = audit.move_trail_files(recorder, &mut self.mover, &mut self.former_due);
-        moved.await.inspect_err(|error| self.outage.note(&**error))?;
+        moved
+            .await
+            .inspect_err(|error| self.outage.note(&**error))?;
         self.outage.end();
         Ok(Outcome::Idle)
     }

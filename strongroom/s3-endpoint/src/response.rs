@@ -94,7 +94,7 @@ impl S3Refusal {
     /// Whether a gateway has refused for this reason.
     pub fn has_reason(&self, reason: Reason) -> bool {
         let code = self.headers.get(Reason::HEADER);
-        reason.is_in_response(code.map(|code| code.as_bytes()), &self.message)
+        reason.is_in_response(code.map(|code| code.as_bytes()))
     }
 
     /// Whether the same request may succeed a little later.

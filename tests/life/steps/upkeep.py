@@ -263,8 +263,7 @@ def check_jobs(life: Life, name: str) -> None:
     def are_fine() -> bool:
         answer = site.ask("jobs --json")
         if not answer.ok:
-            # An earlier build.
-            return "unrecognized subcommand" in answer.text
+            return False
         lists = [server["jobs"] for server in answer.json()]
         return all(jobs and all(job["state"] not in failed for job in jobs) for jobs in lists)
 

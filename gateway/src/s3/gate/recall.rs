@@ -63,7 +63,7 @@ impl Gate {
     /// The bucket that the caller would have found under this name a while ago. Accesses in it may fail with
     /// [`is_bucket_changed`].
     pub(crate) async fn recall(&self, name: &BucketName) -> Option<Arc<SeenBucket>> {
-        let recalled = self.asker.client().recall_buckets(name).await?;
+        let recalled = self.asker.client().recall_buckets(name)?;
         let bucket = self
             .requester()
             .select_bucket(recalled.buckets().to_vec())?;

@@ -163,9 +163,6 @@ impl SnapshotUpkeep {
 
     /// Takes the next step of [`RaftNode::forget_deleted_rows`]. Returns whether none is left.
     pub(crate) async fn forget(&self, raft: &RaftHandle, destruction: u64) -> io::Result<bool> {
-        if !self.builder.writes_layers().await? {
-            return Ok(true);
-        }
         let last_entry = || self.log.last().map_or(0, |at| at.index);
         let mut closed = self.forgetting.lock().await;
         closed.take_if(|closed| closed.destruction != destruction);

@@ -33,8 +33,6 @@ use types::NodeId;
 
 /// How long a call for the progress waits for the backup to end.
 const PROGRESS_WAIT: Duration = Duration::from_secs(1);
-/// The same for the command of an earlier build, which asks once and gives up after ten seconds.
-const LEGACY_WAIT: Duration = Duration::from_secs(8);
 /// How long a backup waits for a key that is due.
 const RING_KEY_WAIT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -149,20 +147,6 @@ impl Backups {
                 BackupProgress::Writing { bytes, all_bytes }
             }
         })
-    }
-
-    /// Begins a backup, and waits for its end.
-    pub(crate) async fn backup(&self, name: String) -> Result<BackupInfo, MetadataError> {
-        refuse_scheduled_name(&name)?;
-        let outcome = self.start_backup(name)?;
-        match timeout(LEGACY_WAIT, outcome).await {
-            Ok(written) => written.map_err(MetadataError::MembersUnchanged),
-            Err(_) => {
-                let text = "the backup is being written, for longer than this command of an earlier build waits: the \
-                            server's log tells of its end";
-                Err(MetadataError::Unavailable(text.to_owned()))
-            }
-        }
     }
 
     /// Which backups are this cluster's.

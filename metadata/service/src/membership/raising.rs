@@ -50,7 +50,12 @@ impl Registrar {
             core.note_raise_waits_for("a backup is being written first");
             // The schedule removes it in its turn.
             let name = format!("{SCHEDULED_BACKUP}level-{level}-{}", core.log.wall_now().0);
-            let written = async { self.backups.start_backup(name).map_err(|it| it.to_string())?.await };
+            let written = async {
+                self.backups
+                    .start_backup(name)
+                    .map_err(|it| it.to_string())?
+                    .await
+            };
             let written = written.await;
             written.map_err(|why| format!("a backup must be written first: {why}"))?;
         }
@@ -63,7 +68,9 @@ impl Registrar {
 fn check_builds(known: &BTreeMap<NodeId, Option<u32>>) -> Result<(), String> {
     let is_older = |level: &Option<u32>| level.is_some_and(|it| it < SERVED);
     if let Some((node, _)) = known.iter().find(|(_, level)| is_older(level)) {
-        return Err(format!("{node} runs an older version; stop it, and start it with this one"));
+        return Err(format!(
+            "{node} runs an older version; stop it, and start it with this one"
+        ));
     }
     match 2 * known.values().flatten().count() > known.len() {
         true => Ok(()),

@@ -5,8 +5,8 @@ use crate::membership::{Registrar, membership_error};
 use crate::{backups, certificates};
 use messages::accounts::AccessKeyInfo;
 use messages::admin::{
-    AuditReport, BackupInfo, BackupProgress, DeletionHold, FeatureLevels, MetadataMember, NewToken,
-    ServerInfo, ServerRole, SlotDistribution, UnreadablePage,
+    AuditReport, BackupProgress, DeletionHold, FeatureLevels, MetadataMember, NewToken, ServerInfo,
+    ServerRole, SlotDistribution, UnreadablePage,
 };
 use messages::certificates::{CertificateInfo, CertificateRole};
 use messages::healing::{HealingStatus, MaintenanceScope};
@@ -102,10 +102,6 @@ impl Registrar {
 
     async fn backed_up(&self, by: NodeId, name: String) -> Result<BackupProgress, MetadataError> {
         self.backups().backed_up(by, name).await
-    }
-
-    async fn backup(&self, name: String) -> Result<BackupInfo, MetadataError> {
-        self.backups().backup(name).await
     }
 
     async fn drain_disk(&self, disk: DiskId, drain: bool) -> Result<(), MetadataError> {

@@ -43,7 +43,7 @@ fn a_batch_is_its_commands_in_order() {
     assert_eq!(digest(&early), before);
 }
 
-/// Many requests at once share entries, but only once every server can read those. Each gets its own reply.
+/// Many requests at once share entries. Each gets its own reply.
 /// Method: deletes in a bucket that does not exist, every third from a session that does not exist either.
 #[tokio::test(start_paused = true)]
 async fn many_requests_share_entries_and_get_their_own_replies() {
@@ -54,42 +54,39 @@ async fn many_requests_share_entries_and_get_their_own_replies() {
         let (wall, command) = (WallTime(1), Command::Namespace(command));
         nodes[0].propose(Proposal { wall, command }).await.unwrap()
     };
-    for (level, entries, answers) in [(BATCHES - 1, 300..=300, 200), (BATCHES, 10..=40, 400)] {
-        nodes[0].propose(raise(level)).await.unwrap();
-        let gateway = NodeId::new(9);
-        let Reply::Session(session) = propose(NamespaceCommand::OpenSession { gateway }).await
-        else {
-            panic!("no session");
+    nodes[0].propose(raise(BATCHES)).await.unwrap();
+    let gateway = NodeId::new(9);
+    let Reply::Session(session) = propose(NamespaceCommand::OpenSession { gateway }).await else {
+        panic!("no session");
+    };
+    let delete = |sequence| {
+        let is_stranger = sequence % 3 == 0;
+        let request = RequestId {
+            session: if is_stranger {
+                SessionId::new(77)
+            } else {
+                session.id
+            },
+            sequence,
+            answered_below: 1,
         };
-        let delete = |sequence| {
-            let is_stranger = sequence % 3 == 0;
-            let request = RequestId {
-                session: if is_stranger {
-                    SessionId::new(77)
-                } else {
-                    session.id
-                },
-                sequence,
-                answered_below: 1,
-            };
-            propose(NamespaceCommand::DeleteObject(Delete {
-                request,
-                bucket: BucketId::new(5),
-                key: key("object"),
-                expected: None,
-            }))
-        };
-        let before = nodes[0].status().last.unwrap();
-        let replies = futures::future::join_all((1..=REQUESTS).map(delete)).await;
-        for (sequence, reply) in (1..).zip(replies) {
-            let has_session = reply == Reply::Refused(Refusal::NoSuchBucket);
-            assert_eq!(has_session, sequence % 3 != 0, "{sequence}: {reply:?}");
-        }
-        let stored = nodes[2].linearizable(|store| REPLIES.scan(store, &[]).count());
-        assert_eq!(stored.await.unwrap(), answers);
-        let written = nodes[0].status().last.unwrap() - before;
-        assert!(entries.contains(&written), "{written} at level {level}");
+        propose(NamespaceCommand::DeleteObject(Delete {
+            request,
+            bucket: BucketId::new(5),
+            key: key("object"),
+            expected: None,
+        }))
+    };
+    let before = nodes[0].status().last.unwrap();
+    let replies = futures::future::join_all((1..=REQUESTS).map(delete)).await;
+    for (sequence, reply) in (1..).zip(replies) {
+        let has_session = reply == Reply::Refused(Refusal::NoSuchBucket);
+        assert_eq!(has_session, sequence % 3 != 0, "{sequence}: {reply:?}");
     }
+    let stored = nodes[2].linearizable(|store| REPLIES.scan(store, &[]).count());
+    assert_eq!(stored.await.unwrap(), 200);
+    let written = nodes[0].status().last.unwrap() - before;
+    assert!((10..=40).contains(&written), "{written}");
     stop(nodes).await;
 }
 

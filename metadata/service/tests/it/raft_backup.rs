@@ -837,9 +837,6 @@ async fn a_backup_is_followed_to_its_end() {
     assert_eq!(begin("monday").await, Ok(by));
     let other = begin("tuesday").await;
     assert!(matches!(&other, Err(MetadataError::MembersUnchanged(why)) if why.contains("monday")));
-    let asked_once = registrar.backup("monday".to_owned());
-    let asked_once = tokio::time::timeout(Duration::from_secs(10), asked_once).await;
-    assert!(matches!(asked_once, Ok(Err(MetadataError::Unavailable(_)))));
 
     // The copy goes to a real disk. A paused clock would jump past every timeout while that disk works.
     tokio::time::resume();
@@ -859,8 +856,6 @@ async fn a_backup_is_followed_to_its_end() {
         matches!(&again, BackupProgress::Failed(why) if why.contains("exists")),
         "{again:?}"
     );
-    let tuesday = registrar.backup("tuesday".to_owned()).await.unwrap();
-    assert!(Path::new(&tuesday.folder).ends_with("tuesday"));
     registrar.server().shutdown().await;
     node.shutdown().await;
 }

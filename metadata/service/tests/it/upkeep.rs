@@ -250,7 +250,7 @@ async fn tasks_cover_separate_rows_and_queues() {
         // Each command condemns at least one.
         for _ in &separate {
             let condemn = NamespaceCommand::Condemn { died_before_ms };
-            assert_eq!(machine.namespace(condemn), Reply::Done);
+            assert_eq!(machine.namespace(condemn), strongroom_metadata::Reply::Done);
         }
     });
     for name in queued {

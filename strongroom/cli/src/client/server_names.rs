@@ -14,8 +14,8 @@ use std::str::FromStr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use types::NodeId;
 use types::server_names::{NamedServer, ServerNames, shell_word};
-use types::{IdError, NodeId};
 
 /// How long a command waits for names that it only shows.
 const NAMES_TIMEOUT: Duration = Duration::from_secs(2);
@@ -137,19 +137,15 @@ impl ServerArg {
                 Err(self.ambiguous(names, &Vec::from_iter(others.chain([node]))))
             }
             Err(_) if !called.is_empty() => Ok(called),
-            Err(error) => {
+            Err(_) => {
                 let kind = match among {
                     Among::All => "server".to_owned(),
                     Among::Role(role) | Among::EverInRole(role) => {
                         format!("{} server", ca::Role::from(role))
                     }
                 };
-                let hint = match error {
-                    IdError::Hexadecimal { .. } => format!("If it is an id: {error}"),
-                    _ => "List names and numbers with `strongroom server ls`".to_owned(),
-                };
                 Err(UnknownServer(format!(
-                    "no {kind} has the name {:?}. {hint}",
+                    "no {kind} has the name {:?}. List names and numbers with `strongroom server ls`",
                     self.0
                 )))
             }
@@ -238,7 +234,6 @@ mod tests {
                 Among::EverInRole(Gateway),
                 Err("3 (node-2/gateway, removed), 4"),
             ),
-            ("node-b", Among::All, Err("that is server11 now")),
             ("server4", Among::All, Ok(4)),
             (
                 "server1",

@@ -29,7 +29,14 @@ pub(super) async fn bootstrap(
         let Some(leader) = servers.leader().await? else {
             return Ok(());
         };
-        if leader.replica.server().core.older_level().await.is_ok_and(|it| it.is_some()) {
+        if leader
+            .replica
+            .server()
+            .core
+            .older_level()
+            .await
+            .is_ok_and(|it| it.is_some())
+        {
             // The server writes a backup and raises the level, or logs what it waits for.
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;

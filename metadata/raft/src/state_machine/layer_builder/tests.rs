@@ -10,7 +10,7 @@ use crate::storage::blocking::BlockingMode;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::frame_file::FrameSealer;
 use crate::storage::log::LogProgress;
-use crate::storage::snapshot::{CURRENT, LayerMerger, SnapshotStore, encode_rows, is_row_file};
+use crate::storage::snapshot::{CURRENT, LayerMerger, SnapshotStore, encode_rows};
 use crate::type_config::{LogPosition, StoredMembership};
 use disk::sim::{CallOutcome, Operation, SimDisk};
 use disk::{BLOCK, Buffer, DiskIo};
@@ -345,7 +345,9 @@ async fn a_destruction_makes_a_merge_due() {
 #[tokio::test]
 async fn layers_follow_a_single_file() {
     let server = Server::with_rows(30).await;
-    let RowSnapshotBuilder { store, snapshots, .. } = &server.builder;
+    let RowSnapshotBuilder {
+        store, snapshots, ..
+    } = &server.builder;
     let mut writer = snapshots.begin(&mark_of(store).unwrap()).await.unwrap();
     writer.add(&encode_rows(&server.rows())).await.unwrap();
     let single = snapshots.finish(writer).await.unwrap();

@@ -5,8 +5,8 @@ use crate::fixture::{OverMemoryLog, at_old_level, bucket_name, key};
 use crate::service::Gateway;
 use messages::labels::Relabel;
 use messages::metadata::{
-    BucketSetting, Dataset, DeleteBucket, DropDataset, LookupRange, MAX_SETTING_BYTES,
-    NameDataset, SetObjectAcl,
+    BucketSetting, Dataset, DeleteBucket, DropDataset, LookupRange, MAX_SETTING_BYTES, NameDataset,
+    SetObjectAcl,
 };
 use messages::{MetadataService, UsageService};
 use metadata_state::restore::noted_buckets::MAX_DOCUMENT_BYTES;

@@ -422,9 +422,9 @@ fn outdated_requests_are_not_recorded() {
         let own = bucket(&other, "corpus", 1).await;
         client.buckets_named(&own.name).await.unwrap();
         let put_and_head = async || {
-            let recall = async || client.recall_buckets(&own.name).await.unwrap();
+            let recall = || client.recall_buckets(&own.name).unwrap();
             let upload = client.put(&own, key.clone(), None).await.unwrap();
-            let upload = upload.fenced_by(Some(Arc::new(recall().await)));
+            let upload = upload.fenced_by(Some(Arc::new(recall())));
             let put = upload.finish(
                 Attributes::default(),
                 Tags::default(),
@@ -433,7 +433,7 @@ fn outdated_requests_are_not_recorded() {
             let put = put.await.err();
             let known = KnownBucket {
                 bucket: &own,
-                recalled: Some(&recall().await),
+                recalled: Some(&recall()),
             };
             let head = client.head_version(known, &key, None, LookupRange::Nothing);
             (put, head.await.err())

@@ -1,1 +1,0 @@
-Å§name¶monday
