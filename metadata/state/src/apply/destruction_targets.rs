@@ -22,7 +22,7 @@ pub(super) fn apply(txn: &mut Txn<'_>, command: DeleteTarget) -> ApplyResult {
     level_checks::require_namespace_level(txn, feature_level::DELETION_TARGETS)?;
     let row = cluster::destruction::due(txn, command.number)?;
     if row.is_deleted() {
-        namespace::target_deletion::forget_answers(txn)?;
+        namespace::destruction::forget_answers(txn)?;
         namespace::recoding::rewind_walks(txn)?;
         return Ok(Reply::Done);
     }
@@ -46,7 +46,7 @@ pub(super) fn move_list_on(txn: &mut Txn<'_>) -> ApplyResult {
 fn step(txn: &mut Txn<'_>, number: u64) -> Result<(), ApplyError> {
     let row = cluster::destruction::due(txn, number)?;
     if let Some(target) = next_target(txn, &row)?
-        && namespace::target_deletion::delete(txn, &target)?
+        && namespace::destruction::delete(txn, &target)?
     {
         if matches!(target, DestructionTarget::Object { .. })
             && feature_level::of_namespace(txn)? >= feature_level::DELETION_REVISIONS

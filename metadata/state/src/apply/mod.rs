@@ -5,8 +5,9 @@
 //! it.
 //!
 //! A command decides first and writes afterwards, so a refused command has changed nothing. The exceptions are the
-//! stored answer of a numbered request, and the note that the log has values which no row has (`namespace/losses.rs`).
-//! An error means that the store is broken, and never that a command is invalid.
+//! stored answer of a numbered request, and the note that the log has values which no row has
+//! (`namespace/destruction/losses.rs`). An error means that the store is broken, and never that a command is
+//! invalid.
 //!
 //! An assertion here would stop every server at the same entry. So it states only what the code before it has ensured,
 //! whatever the command and the rows contain.
@@ -43,22 +44,22 @@ pub(crate) use crate::apply::cluster::roles::forget_role;
 pub use crate::apply::cluster::slot_moves::MAX_MOVES;
 pub(crate) use crate::apply::cluster::slot_moves::{any_group, reopen_group};
 pub use crate::apply::namespace::blobs::MAX_COMMIT_ROWS;
-pub use crate::apply::namespace::closings::MAX_LOCK_CHANGES;
-pub use crate::apply::namespace::key_rotation::MAX_LIVE_KEKS;
+pub use crate::apply::namespace::buckets::closings::MAX_LOCK_CHANGES;
+pub use crate::apply::namespace::buckets::key_rotation::MAX_LIVE_KEKS;
 pub use crate::apply::namespace::reclaim::{BLOBS_PER_COMMAND, ROWS_PER_COMMAND, forgettable_runs};
 pub use crate::apply::namespace::recoding;
-pub use crate::apply::namespace::repairs::RUNS_PER_WALK;
-pub use crate::apply::namespace::request_deduplication::{MAX_UNANSWERED, known_reply};
-pub use crate::apply::namespace::runs::MAX_RUNS;
+pub use crate::apply::namespace::blobs::repairs::RUNS_PER_WALK;
+pub use crate::apply::namespace::sessions::request_deduplication::{MAX_UNANSWERED, known_reply};
+pub use crate::apply::namespace::blobs::runs::MAX_RUNS;
 pub use crate::apply::namespace::sessions::{
     LEASE_CHUNKS, LEASE_OPENS_FOR_MS, MAX_LEASES, MAX_SESSIONS, MAX_TICK_MS, SESSION_TTL_MS,
 };
-pub use crate::apply::namespace::sweep::PARTS_PER_SWEEP;
-pub use crate::apply::namespace::target_deletion::deletion_obstacle;
-pub use crate::apply::namespace::uploads::MAX_MANIFEST_ROWS;
-pub(crate) use crate::apply::namespace::uploads::fence_uploads;
+pub use crate::apply::namespace::reclaim::sweep::PARTS_PER_SWEEP;
+pub use crate::apply::namespace::destruction::deletion_obstacle;
+pub use crate::apply::namespace::objects::uploads::MAX_MANIFEST_ROWS;
+pub(crate) use crate::apply::namespace::objects::uploads::fence_uploads;
 pub use crate::apply::namespace::usage::exceeded_quota;
-pub use crate::apply::namespace::usage_count::{MAX_ROWS_PER_COUNT, MIN_ROWS_PER_COUNT};
+pub use crate::apply::namespace::usage::counting::{MAX_ROWS_PER_COUNT, MIN_ROWS_PER_COUNT};
 pub use crate::id_counters::first_unissued_id;
 pub use crate::queries::certificates::certificates_of;
 pub use crate::queries::expiry::MAX_EXPIRED;
@@ -67,7 +68,7 @@ pub use cluster::MAX_GROUPS;
 pub use cluster::group_removal::is_removable_group;
 pub(crate) use cluster::policy_rows::forget_policies;
 pub use downtime::DOWNTIME_PROPOSAL_TTL_MS;
-pub(crate) use namespace::locking::restore_lock;
+pub(crate) use namespace::object_lock::commands::restore_lock;
 pub(crate) use relabel::note_raise;
 pub use rows_ahead::fetch_ahead;
 

@@ -2,46 +2,18 @@
 //!
 //! Nothing here reads a table of the cluster half. A command brings what it needs from there.
 
-mod attributes;
 pub(crate) mod blobs;
-mod changes;
-pub(crate) mod closings;
-mod copy;
-mod copy_records;
+pub(crate) mod buckets;
 pub(crate) mod datasets;
-mod deletion_hold;
-mod disk_classes;
+pub(crate) mod destruction;
 pub(super) mod erasure;
-pub(crate) mod hours;
-mod kept_heads;
-pub(crate) mod key_rotation;
-pub(crate) mod lifecycle;
-pub(crate) mod locking;
-mod losses;
-mod lost_objects;
-mod mirror_writes;
-mod object_lock;
-mod objects;
-pub(super) mod past_states;
-mod past_versions;
+pub(crate) mod object_lock;
+pub(crate) mod objects;
 pub(crate) mod reclaim;
 pub mod recoding;
-pub(crate) mod repairs;
-pub(crate) mod request_deduplication;
-pub(crate) mod runs;
 pub(crate) mod sessions;
-mod settings;
-mod shard_deletions;
-mod shared_blobs;
-mod staging;
-pub(crate) mod sweep;
-mod tagging;
 mod tags;
-pub(crate) mod target_deletion;
-pub(crate) mod uploads;
 pub(crate) mod usage;
-pub(crate) mod usage_count;
-mod versioning;
 mod versions;
 
 use super::{ApplyError, ApplyResult, level_checks};
@@ -59,14 +31,15 @@ use crate::tables::{
     OLD_VERSIONS, RESEAL_WALKS, REVISION, TableKey,
 };
 use messages::metadata::{Bucket, BucketLock, Versioning, WallTime};
+use sessions::request_deduplication;
 use types::id::{BucketId, GroupId};
 use types::placement::{Epoch, Slot};
 
 pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> ApplyResult {
-    let allowed = mirror_writes::check_client_write(txn, command);
+    let allowed = objects::mirror_writes::check_client_write(txn, command);
     let reply = super::into_reply(allowed.and_then(|()| dispatch(txn, wall, command)))?;
     if matches!(reply, Reply::Refused(_)) {
-        losses::note_refusal(txn, command)?;
+        destruction::losses::note_refusal(txn, command)?;
     }
     Ok(reply)
 }
@@ -83,8 +56,8 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
         NamespaceCommand::ReserveBucketId => reserve_bucket_id(txn),
         NamespaceCommand::RetireBucketId { bucket } => retire_bucket_id(txn, *bucket),
         NamespaceCommand::ForgetBucketId { bucket } => forget_bucket_id(txn, *bucket),
-        NamespaceCommand::ReleaseDeletions => deletion_hold::release_deletions(txn),
-        NamespaceCommand::ReleaseBucket { bucket } => closings::release(txn, *bucket),
+        NamespaceCommand::ReleaseDeletions => reclaim::deletion_hold::release_deletions(txn),
+        NamespaceCommand::ReleaseBucket { bucket } => buckets::closings::release(txn, *bucket),
         NamespaceCommand::LearnGroups { groups } => learn_groups(txn, groups),
         NamespaceCommand::RaiseEpoch {
             group,
@@ -105,15 +78,15 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
         }
         NamespaceCommand::ChangeOwner { bucket, from, to } => change_owner(txn, *bucket, from, to),
         NamespaceCommand::RotateKek { bucket, from, to } => {
-            key_rotation::rotate(txn, *bucket, *from, *to)
+            buckets::key_rotation::rotate(txn, *bucket, *from, *to)
         }
         NamespaceCommand::RetireKeks {
             bucket,
             rotated_by_ms,
-        } => key_rotation::retire(txn, *bucket, *rotated_by_ms),
-        NamespaceCommand::Reseal(reseal) => key_rotation::reseal(txn, reseal),
+        } => buckets::key_rotation::retire(txn, *bucket, *rotated_by_ms),
+        NamespaceCommand::Reseal(reseal) => buckets::key_rotation::reseal(txn, reseal),
         NamespaceCommand::NoteResealWalk { bucket, walk } => {
-            key_rotation::note_walk(txn, *bucket, walk)
+            buckets::key_rotation::note_walk(txn, *bucket, walk)
         }
         NamespaceCommand::Commit(commit) => {
             let asked = RequestDigest::commit(commit);
@@ -130,101 +103,101 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
         NamespaceCommand::SetVersioning(set) => {
             let asked = RequestDigest::set_versioning(set);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                versioning::set(txn, set)
+                versions::commands::set(txn, set)
             })
         }
         NamespaceCommand::DeleteVersion(delete) => {
             let asked = RequestDigest::delete_version(delete);
             request_deduplication::apply_once(txn, &delete.request, asked, |txn| {
-                versioning::delete(txn, wall, delete)
+                versions::commands::delete(txn, wall, delete)
             })
         }
         NamespaceCommand::CreateUpload(create) => {
             let asked = RequestDigest::create_upload(create);
             request_deduplication::apply_once(txn, &create.request, asked, |txn| {
-                uploads::create(txn, wall, create)
+                objects::uploads::create(txn, wall, create)
             })
         }
         NamespaceCommand::CommitPart(part) => {
             let asked = RequestDigest::commit_part(part);
             request_deduplication::apply_once(txn, &part.request, asked, |txn| {
-                uploads::commit_part(txn, wall, part)
+                objects::uploads::commit_part(txn, wall, part)
             })
         }
         NamespaceCommand::CompleteUpload(complete) => {
             let asked = RequestDigest::complete_upload(complete);
             request_deduplication::apply_once(txn, &complete.request, asked, |txn| {
-                uploads::complete(txn, wall, complete)
+                objects::uploads::complete(txn, wall, complete)
             })
         }
         NamespaceCommand::AbortUpload(abort) => {
             let asked = RequestDigest::abort_upload(abort);
             request_deduplication::apply_once(txn, &abort.request, asked, |txn| {
-                uploads::abort(txn, abort)
+                objects::uploads::abort(txn, abort)
             })
         }
         NamespaceCommand::ExpireUploads { began_before_ms } => {
-            uploads::expire(txn, *began_before_ms)
+            objects::uploads::expire(txn, *began_before_ms)
         }
-        NamespaceCommand::ClearBucket { bucket } => uploads::clear_bucket(txn, *bucket),
+        NamespaceCommand::ClearBucket { bucket } => objects::uploads::clear_bucket(txn, *bucket),
         NamespaceCommand::Sweep {
             kind,
             since_ms,
             version,
-        } => sweep::sweep(txn, *kind, *since_ms, *version),
+        } => reclaim::sweep::sweep(txn, *kind, *since_ms, *version),
         NamespaceCommand::SetTags(set) => {
             let asked = RequestDigest::set_tags(set.bucket, &set.key);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                tagging::set(txn, set)
+                tags::commands::set(txn, set)
             })
         }
         NamespaceCommand::SetBucketTags(set) => {
             let asked = RequestDigest::set_bucket_tags(set.bucket);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                tagging::set_of_bucket(txn, set)
+                tags::commands::set_of_bucket(txn, set)
             })
         }
         NamespaceCommand::SetBucketSetting(set) => {
             let asked = RequestDigest::set_bucket_setting(set.bucket, set.kind);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                settings::set(txn, set)
+                buckets::settings::set(txn, set)
             })
         }
         NamespaceCommand::SetAttributes(set) => {
             let asked = RequestDigest::set_attributes(set.bucket, &set.key);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                attributes::set(txn, set)
+                objects::attributes::set(txn, set)
             })
         }
         NamespaceCommand::CopyObject(copy) => {
             let asked =
                 RequestDigest::copy_object(&copy.source, copy.bucket, &copy.key, copy.version);
             request_deduplication::apply_once(txn, &copy.request, asked, |txn| {
-                copy::copy_object(txn, wall, copy)
+                objects::copy::copy_object(txn, wall, copy)
             })
         }
         NamespaceCommand::CopyPart(copy) => {
             let asked = RequestDigest::copy_part(copy);
             request_deduplication::apply_once(txn, &copy.request, asked, |txn| {
-                copy::copy_part(txn, wall, copy)
+                objects::copy::copy_part(txn, wall, copy)
             })
         }
         NamespaceCommand::Condemn { died_before_ms } => reclaim::condemn(txn, *died_before_ms),
         NamespaceCommand::Deleted { slots } => reclaim::record_deleted_shards(txn, slots),
         NamespaceCommand::Forget { died_before_ms } => reclaim::forget(txn, *died_before_ms),
-        NamespaceCommand::RecordMissing { slots } => repairs::record(txn, slots),
+        NamespaceCommand::RecordMissing { slots } => blobs::repairs::record(txn, slots),
         NamespaceCommand::RecordSlot { group, slot, from } => {
-            repairs::record_slot(txn, *group, *slot, *from)
+            blobs::repairs::record_slot(txn, *group, *slot, *from)
         }
-        NamespaceCommand::ClearRepairs { done } => repairs::clear(txn, done),
-        NamespaceCommand::KeepUsage => usage_count::start_counting(txn),
-        NamespaceCommand::CountUsage { rows } => usage_count::count(txn, *rows),
+        NamespaceCommand::ClearRepairs { done } => blobs::repairs::clear(txn, done),
+        NamespaceCommand::KeepUsage => usage::counting::start_counting(txn),
+        NamespaceCommand::CountUsage { rows } => usage::counting::count(txn, *rows),
         NamespaceCommand::SetQuota { holder, change } => usage::set_quota(txn, *holder, *change),
-        NamespaceCommand::Expire(expire) => lifecycle::expire(txn, wall, expire),
+        NamespaceCommand::Expire(expire) => reclaim::lifecycle::expire(txn, wall, expire),
         NamespaceCommand::SetBucketLock(set) => {
             let asked = RequestDigest::set_bucket_lock(set);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                locking::set_of_bucket(txn, set)
+                object_lock::commands::set_of_bucket(txn, set)
             })
         }
         NamespaceCommand::NameDataset(name) => {
@@ -243,39 +216,39 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
             turn,
             modified,
             command,
-        } => mirror_writes::receive(txn, wall, *turn, *modified, command),
+        } => objects::mirror_writes::receive(txn, wall, *turn, *modified, command),
         NamespaceCommand::CarriedOver { modified, command } => {
-            mirror_writes::carry_over(txn, wall, *modified, command)
+            objects::mirror_writes::carry_over(txn, wall, *modified, command)
         }
         NamespaceCommand::ChangeMirror {
             bucket,
             key,
             turn,
             change,
-        } => mirror_writes::change(txn, wall, &(*bucket, key.clone()), *turn, change),
+        } => objects::mirror_writes::change(txn, wall, &(*bucket, key.clone()), *turn, change),
         NamespaceCommand::DropDataset(drop) => {
             let asked = RequestDigest::drop_dataset(drop);
             request_deduplication::apply_once(txn, &drop.request, asked, |txn| {
-                past_states::remove_for_client(txn, drop.bucket)
+                datasets::past_states::remove_for_client(txn, drop.bucket)
             })
         }
         NamespaceCommand::ClearDataset {
             dataset,
             dropped_before_ms,
         } => datasets::clear(txn, *dataset, *dropped_before_ms),
-        NamespaceCommand::ForgetCopies { from } => copy_records::forget(txn, from),
+        NamespaceCommand::ForgetCopies { from } => objects::copy_records::forget(txn, from),
         NamespaceCommand::GiveUp {
             bucket,
             key,
             version,
             upload,
-        } => lost_objects::give_up(txn, &(*bucket, key.clone()), *version, *upload),
-        NamespaceCommand::Class(command) => disk_classes::apply(txn, wall, command),
+        } => reclaim::lost_objects::give_up(txn, &(*bucket, key.clone()), *version, *upload),
+        NamespaceCommand::Class(command) => recoding::disk_classes::apply(txn, wall, command),
         NamespaceCommand::Recode(command) => recoding::apply(txn, wall, command),
         NamespaceCommand::SetObjectLock(set) => {
             let asked = RequestDigest::set_object_lock(set);
             request_deduplication::apply_once(txn, &set.request, asked, |txn| {
-                locking::set(txn, set)
+                object_lock::commands::set(txn, set)
             })
         }
     }
@@ -360,7 +333,7 @@ fn make_bucket(txn: &mut Txn<'_>, wall: WallTime, make: &MakeBucket) -> ApplyRes
     BUCKET_IDS.delete(txn, &make.bucket);
     BUCKETS.put(txn, &make.bucket, &row);
     BUCKET_NAMES.put(txn, &name, &make.bucket);
-    losses::note_new_key(txn, make.bucket, make.kek_version)?;
+    destruction::losses::note_new_key(txn, make.bucket, make.kek_version)?;
     usage::begin_bucket(txn, make.bucket, request.tenant)?;
     Ok(Reply::Bucket(bucket))
 }
@@ -380,17 +353,17 @@ fn delete_bucket(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
     if row.named > 0 && datasets::has_any(txn, id)? {
         return Err(Refusal::BucketHasDatasets.into());
     }
-    uploads::mark_bucket_deleted(txn, id)?;
+    objects::uploads::mark_bucket_deleted(txn, id)?;
     usage::end_bucket(txn, id)?;
-    closings::note_deletion(txn, &row)?;
+    buckets::closings::note_deletion(txn, &row)?;
     BUCKETS.delete(txn, &id);
     BUCKET_TAGS.delete(txn, &id);
     if row.is_mirror {
         MIRRORS.delete(txn, &id);
     }
     RESEAL_WALKS.delete(txn, &id);
-    losses::note_loss(txn, id)?;
-    settings::clear(txn, &row.bucket);
+    destruction::losses::note_loss(txn, id)?;
+    buckets::settings::clear(txn, &row.bucket);
     BUCKET_IDS.put(txn, &id, &BucketIdRow::Retired);
     BUCKET_NAMES.delete(txn, &(row.bucket.name, row.bucket.label.digest()));
     next_revision(txn)?;

@@ -13,7 +13,8 @@
 //!
 //! A raise also leaves a row, by which the leader raises the buckets with recorded copies (`queries/copy_labels.rs`).
 
-use super::namespace::{next_revision, uploads};
+use super::namespace::next_revision;
+use super::namespace::objects::uploads;
 use super::{ApplyResult, cluster, level_checks};
 use crate::command::{CopyLabelCommand, RelabelBucket};
 use crate::feature_level;

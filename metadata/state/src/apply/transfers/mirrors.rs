@@ -11,8 +11,9 @@
 
 use super::{destroyed, name_state, named_id};
 use crate::apply::namespace::blobs::writable_bucket;
-use crate::apply::namespace::lifecycle::NO_REQUEST;
-use crate::apply::namespace::{datasets, next_revision, past_states};
+use crate::apply::namespace::datasets::{self, past_states};
+use crate::apply::namespace::next_revision;
+use crate::apply::namespace::reclaim::lifecycle::NO_REQUEST;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{IncomingTransfer, NameDescribedDataset};
 use crate::feature_level;

@@ -6,8 +6,9 @@ mod mirrors;
 mod unsent;
 
 use super::cluster::approvals;
-use super::namespace::lifecycle::NO_REQUEST;
-use super::namespace::{datasets, erasure, past_states};
+use super::namespace::datasets::{self, past_states};
+use super::namespace::erasure;
+use super::namespace::reclaim::lifecycle::NO_REQUEST;
 use super::{ApplyError, ApplyResult, level_checks};
 use crate::command::TransferCommand;
 use crate::feature_level;

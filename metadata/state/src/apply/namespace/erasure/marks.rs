@@ -2,7 +2,8 @@
 //!
 //! Invariant: a bucket has marks only if its row says so. Commits to other buckets read none.
 
-use crate::apply::namespace::{closings, next_revision};
+use crate::apply::namespace::buckets::closings;
+use crate::apply::namespace::next_revision;
 use crate::apply::{ApplyError, level_checks};
 use crate::feature_level;
 use crate::queries::ring_seals::open_destruction;

@@ -15,7 +15,8 @@ pub(in crate::apply) mod marks;
 pub(in crate::apply) mod queue;
 mod replace;
 
-use super::{object_lock, versioning};
+use super::object_lock;
+use super::versions::commands as version_commands;
 use crate::apply::{ApplyError, ApplyResult, transfers};
 use crate::command::{EraseStep, ReplaceVersion};
 use crate::feature_level;
@@ -157,7 +158,7 @@ fn remove(txn: &mut Txn<'_>, object: HashedObject, version: VersionId) -> Result
     let removable = object_lock::check_removal(txn, found.ok_or(TransferRefusal::NotDue)?, false)?;
     let bucket = BUCKETS.get(txn, &key.0)?.ok_or(Refusal::NoSuchBucket)?;
 
-    versioning::remove(txn, bucket.named, removable)?;
+    version_commands::remove(txn, bucket.named, removable)?;
     remove_lone_markers(txn, bucket.named, &key)?;
     if find_object(txn, &key, version)?.is_none() {
         queue::end(txn, at, row, QueueEnd::Erased)?;
@@ -178,7 +179,7 @@ fn remove_lone_markers(
         // The oldest goes first, so that none becomes current in between.
         for marker in left.into_iter().rev() {
             let removable = object_lock::check_removal(txn, marker, false)?;
-            versioning::remove(txn, named, removable)?;
+            version_commands::remove(txn, named, removable)?;
         }
     }
     Ok(())

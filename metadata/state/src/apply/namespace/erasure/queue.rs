@@ -1,7 +1,8 @@
 //! Moves the queue of an erasure on, as far as that needs no key: from the named versions to the outcome.
 
 use crate::apply::ApplyError;
-use crate::apply::namespace::{object_lock, uploads};
+use crate::apply::namespace::object_lock;
+use crate::apply::namespace::objects::uploads;
 use crate::command::CopiedVersion;
 use crate::feature_level;
 use crate::queries::copies::is_alive;

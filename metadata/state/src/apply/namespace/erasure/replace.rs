@@ -6,7 +6,8 @@
 
 use crate::apply::ApplyError;
 use crate::apply::namespace::blobs::{self, MAX_COMMIT_ROWS};
-use crate::apply::namespace::{losses, next_revision, object_lock, objects, versions};
+use crate::apply::namespace::destruction::losses;
+use crate::apply::namespace::{next_revision, object_lock, objects, versions};
 use crate::command::ReplaceVersion;
 use crate::queries::erasure::rows_of_version;
 use crate::queries::versions::{find_named, find_object};

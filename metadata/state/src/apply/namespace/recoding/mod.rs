@@ -12,8 +12,11 @@
 //!
 //! Other commands use [`queue_blob`], [`queue_version`] and [`start`]. Their callers check the feature level first.
 
+pub(super) mod disk_classes;
 mod queue;
 mod retired;
+pub(super) mod shared_blobs;
+pub(super) mod staging;
 mod switch;
 mod walks;
 

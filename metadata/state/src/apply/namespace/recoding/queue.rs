@@ -1,7 +1,6 @@
 //! The queue of blobs to recode, and the blobs that were set aside after a failure.
 
-use super::change_totals;
-use crate::apply::namespace::{shared_blobs, staging};
+use super::{change_totals, shared_blobs, staging};
 use crate::feature_level;
 use crate::queries::recoding::{find_queued, find_recoding, still_wanted};
 use crate::queries::recoding_walk::BlobPage;

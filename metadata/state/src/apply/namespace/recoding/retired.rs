@@ -8,8 +8,8 @@
 //! living blob, but their loss is no loss of data.
 
 use super::change_totals;
+use crate::apply::namespace::blobs::runs::last_chunk;
 use crate::apply::namespace::blobs::write_runs;
-use crate::apply::namespace::runs::last_chunk;
 use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Txn;

@@ -3,8 +3,8 @@
 use super::queue::dequeue;
 use super::retired::retire;
 use crate::apply::ApplyError;
+use crate::apply::namespace::blobs::runs::{admit_runs, note_run_lengths};
 use crate::apply::namespace::blobs::{MAX_COMMIT_ROWS, write_runs};
-use crate::apply::namespace::runs::{admit_runs, note_run_lengths};
 use crate::apply::namespace::sessions::live_session;
 use crate::apply::namespace::{allocate_ids, next_revision};
 use crate::queries::recoding::{find_queued, find_recoding, still_wanted};
