@@ -24,7 +24,6 @@ mod server_removal;
 mod settings;
 mod shares;
 pub(crate) mod slot_moves;
-mod takedown;
 
 use super::ApplyResult;
 use crate::apply::level_checks;

@@ -13,7 +13,7 @@
 //! whatever the command and the rows contain.
 
 mod cluster;
-mod destruction_targets;
+mod destruction;
 mod downtime;
 mod level_checks;
 mod namespace;
@@ -87,7 +87,7 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
         Command::Downtime(command) => downtime::apply(txn, command),
         Command::Relabel(command) => relabel::apply(txn, command),
         Command::CopyLabel(command) => relabel::apply_to_copies(txn, command),
-        Command::DeleteTarget(command) => destruction_targets::apply(txn, *command),
+        Command::DeleteTarget(command) => destruction::apply(txn, *command),
         Command::RemoveGroups(groups) => cluster::group_removal::apply(txn, groups),
         Command::Batch(commands) => apply_batch(txn, commands),
         Command::Transfer(command)
@@ -97,7 +97,7 @@ pub fn apply(txn: &mut Txn<'_>, proposal: &Proposal) -> Result<Reply, StoreError
             ) =>
         {
             transfers::apply(txn, proposal.wall, command)
-                .and_then(|_| destruction_targets::move_list_on(txn))
+                .and_then(|_| destruction::move_list_on(txn))
         }
         Command::Transfer(command) => transfers::apply(txn, proposal.wall, command),
     };

@@ -7,9 +7,9 @@
 //! Invariant: the digest that operators approve is computed here from the stored entries, and no entry changes while a
 //! destruction is open.
 
-use super::approvals::APPROVAL_MS;
-use super::destruction;
 use crate::apply::ApplyResult;
+use crate::apply::cluster::approvals::APPROVAL_MS;
+use crate::apply::cluster::destruction;
 use crate::apply::level_checks::require_cluster_level;
 use crate::command::ListCommand;
 use crate::feature_level;

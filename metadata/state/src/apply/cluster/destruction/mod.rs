@@ -6,10 +6,12 @@
 //! ```
 //!
 //! What the operators have named is deleted between the waiting time and the beginning
-//! ([`crate::apply::destruction_targets`]). From the beginning on, only sealed rows have its names.
+//! ([`crate::apply::destruction`]). From the beginning on, only sealed rows have its names.
 //!
 //! Invariant: a ring key is erased only when no row is sealed under it, and a recovery key that opens it was
 //! replaced, whatever the leader believes.
+
+mod list;
 
 use super::{allocate_ids, approvals, ring_key};
 use crate::apply::level_checks::require_cluster_level;
@@ -47,7 +49,7 @@ pub(in crate::apply) fn apply(
             after_ms,
             targets,
         } => ask(txn, wall, (*by, reason), *after_ms, targets, None),
-        DestructionCommand::List(command) => super::takedown::apply(txn, wall, command),
+        DestructionCommand::List(command) => list::apply(txn, wall, command),
         DestructionCommand::Cancel { number } => {
             let row = open(txn, *number)?;
             if row.begun.is_some() {
