@@ -7,7 +7,7 @@
 //! | `/raft/trail`, `/raft/trail-begins` | [`TrailEnd`] | nothing, once it is in the log |
 //! | `/raft/trail-page` | [`TrailPageRequest`] | [`PeerPage`], from every server |
 //! | `/raft/settings` | nothing | the values in the server's file, once it has the cluster's; from every server |
-//! | `/raft/erased` | [`RingErasure`] | nothing, once it is in the log |
+//! | `/raft/erased` | [`RingKeyRemoval`] | nothing, once it is in the log |
 //! | `/raft/jobs` | nothing | the records of its background jobs; from every server |
 //! | `/raft/backups` | nothing | the backups that the server has or finds off site, or why it cannot list them; from every server |
 
@@ -28,7 +28,7 @@ pub const KEY_DISCLOSURE_PATH: &str = "/raft/learnt";
 pub const TRAIL_PATH: &str = "/raft/trail";
 pub const TRAIL_BEGINS_PATH: &str = "/raft/trail-begins";
 pub const TRAIL_PAGE_PATH: &str = "/raft/trail-page";
-pub const ERASED_PATH: &str = "/raft/erased";
+pub const KEYS_REMOVED_PATH: &str = "/raft/erased";
 pub const SETTINGS_PATH: &str = "/raft/settings";
 pub const BACKUPS_PATH: &str = "/raft/backups";
 pub const JOBS_PATH: &str = "/raft/jobs";
@@ -41,7 +41,7 @@ pub const PEER_PATHS: [&str; 9] = [
     TRAIL_PATH,
     TRAIL_BEGINS_PATH,
     TRAIL_PAGE_PATH,
-    ERASED_PATH,
+    KEYS_REMOVED_PATH,
     SETTINGS_PATH,
 ];
 
@@ -95,9 +95,9 @@ pub struct PeerPage {
     pub is_exported: bool,
 }
 
-/// A metadata server has erased ring keys for a destruction, which the leader notes.
+/// A metadata server has removed ring keys for a destruction, which the leader notes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RingErasure {
+pub struct RingKeyRemoval {
     pub number: u64,
     pub by: ErasedBy,
 }

@@ -90,7 +90,7 @@ impl SecretsFile {
     ///
     /// # Errors
     /// When the files cannot be read or written.
-    pub fn erase_before(&self, version: u32) -> Result<(), SecretsError> {
+    pub fn remove_keys_before(&self, version: u32) -> Result<(), SecretsError> {
         let mut rings = self.lock();
         let kept = rings.iter().filter(|ring| ring.version() >= version);
         let kept: Vec<RingKey> = kept.cloned().collect();

@@ -22,7 +22,7 @@ use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
-use metadata_core::peer_calls::RingErasure;
+use metadata_core::peer_calls::RingKeyRemoval;
 use metadata_core::rows::versions;
 use metadata_core::{Core, DELETIONS_HELD};
 use metadata_state::command::{
@@ -299,9 +299,9 @@ impl Destructions {
             .await
     }
 
-    /// Notes that a metadata server has erased ring keys.
-    pub(crate) async fn note_erasure(&self, erasure: RingErasure) -> Result<(), MetadataError> {
-        let RingErasure { number, by } = erasure;
+    /// Notes that a metadata server has removed ring keys.
+    pub(crate) async fn note_key_removal(&self, removal: RingKeyRemoval) -> Result<(), MetadataError> {
+        let RingKeyRemoval { number, by } = removal;
         let erased = DestructionCommand::Erased { number, by };
         self.propose_destruction(erased).await.map(drop)
     }

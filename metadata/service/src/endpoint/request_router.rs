@@ -49,7 +49,7 @@ use messages::{
 };
 use metadata_audit::PendingRecord;
 use metadata_core::peer_calls::{
-    BACKUPS_PATH, ERASED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
+    BACKUPS_PATH, KEYS_REMOVED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
     RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
 use metadata_raft::{Network, RaftCallHandler};
@@ -438,9 +438,9 @@ async fn note_for_peer(
             let end = codec::decode(body).map_err(malformed)?;
             server.audit.note_trail_end(path, end).await
         }
-        ERASED_PATH => {
-            let erasure = codec::decode(body).map_err(malformed)?;
-            server.destructions.note_erasure(erasure).await
+        KEYS_REMOVED_PATH => {
+            let removal = codec::decode(body).map_err(malformed)?;
+            server.destructions.note_key_removal(removal).await
         }
         _ => Err(MetadataError::NoSuchCall),
     }

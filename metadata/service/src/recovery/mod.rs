@@ -13,7 +13,7 @@ use metadata_raft::{ClusterHistory, stored_backups};
 use metadata_state::apply::MAX_RETIRED;
 use metadata_state::queries::copy_labels::open_copies;
 use metadata_state::queries::datasets::versions_left;
-use metadata_state::queries::ring_seals::{is_ready_to_erase, kept_keys, open_destruction};
+use metadata_state::queries::ring_seals::{is_ready_to_remove_keys, kept_keys, open_destruction};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{BUCKETS, DELETION_HOLD, INCARNATION, RECOVERY, RING_KEY};
 use parking_lot::{Mutex, MutexGuard};
@@ -129,7 +129,7 @@ pub(crate) fn waiting_destruction(store: &Store) -> Result<Option<u64>, StoreErr
     let ring = RING_KEY.get(store, &())?.unwrap_or_default();
     let recovery = RECOVERY.get(store, &())?.unwrap_or_default();
     let waits =
-        row.below == 0 && recovery.is_stale_for(number) && is_ready_to_erase(store, &row, &ring)?;
+        row.below == 0 && recovery.is_stale_for(number) && is_ready_to_remove_keys(store, &row, &ring)?;
     Ok(waits.then_some(number))
 }
 

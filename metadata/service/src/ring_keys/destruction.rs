@@ -1,6 +1,6 @@
 //! Destroys what was deleted: the part that needs more than rows. `destruction/steps.rs` has all steps.
 //!
-//! Every metadata server erases the earlier ring keys from its key file and its memory, and writes its rows into new
+//! Every metadata server removes the earlier ring keys from its key file and its memory, and writes its rows into new
 //! files, since the old ones still have deleted names. So do its snapshot and its log, which it merges and purges. The
 //! leader notes which servers have done all of this.
 //! A server that is away does it later, since the state says from which version on ring keys are kept.
@@ -13,11 +13,11 @@ use messages::events::EventKind;
 use messages::metadata::MetadataError;
 use messages::recovery::KeptKeys;
 use metadata_core::errors::unavailable;
-use metadata_core::peer_calls::{ERASED_PATH, RingErasure};
+use metadata_core::peer_calls::{KEYS_REMOVED_PATH, RingKeyRemoval};
 use metadata_raft::BackupDescription;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::DestructionCommand;
-use metadata_state::queries::ring_seals::{is_clear_before, is_ready_to_erase, open_destruction};
+use metadata_state::queries::ring_seals::{is_clear_before, is_ready_to_remove_keys, open_destruction};
 use metadata_state::store::{Store, StoreError, describe};
 use metadata_state::tables::{DestructionRow, NODES, RECOVERY, RING_KEY, RingRow};
 use std::collections::BTreeSet;
@@ -94,7 +94,7 @@ impl RingKeys {
                 .member
                 .applied(|rows| is_clear_before(rows, ring.oldest))?
         {
-            self.erase_rings(config, &ring)?;
+            self.remove_ring_keys(config, &ring)?;
         }
         let Some((number, row)) = open else {
             return Ok(());
@@ -107,7 +107,7 @@ impl RingKeys {
                 && !recovery.is_stale_for(number)
                 && self
                     .member
-                    .applied(|rows| is_ready_to_erase(rows, &row, &ring))?
+                    .applied(|rows| is_ready_to_remove_keys(rows, &row, &ring))?
             {
                 let kept = recovery.kept_keys(&ring);
                 let is_written = self.back_up_for(config, number, kept).await;
@@ -138,7 +138,7 @@ impl RingKeys {
             }
             let new_root = config.secrets.has_own_root();
             let node = own;
-            let erasure = RingErasure {
+            let removal = RingKeyRemoval {
                 number,
                 by: ErasedBy { node, new_root },
             };
@@ -146,18 +146,18 @@ impl RingKeys {
                 self.member
                     .server
                     .destructions
-                    .note_erasure(erasure)
+                    .note_key_removal(removal)
                     .await?;
             } else {
-                let sent = codec::encode(&erasure);
+                let sent = codec::encode(&removal);
                 let sent = self
                     .member
                     .node
-                    .call_leader(ERASED_PATH, sent, TIMEOUT)
+                    .call_leader(KEYS_REMOVED_PATH, sent, TIMEOUT)
                     .await;
                 sent.map_err(unavailable)?;
             }
-        } else if self.member.leads() && self.missing_erasures(&row)?.is_empty() {
+        } else if self.member.leads() && self.missing_removals(&row)?.is_empty() {
             let (copy, settings) = (
                 self.member.server.recovery.copy_progress(),
                 &self.member.server.core.settings,
@@ -197,9 +197,9 @@ impl RingKeys {
         written.map_err(|error| MetadataError::Unavailable(describe(&error)))
     }
 
-    fn erase_rings(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {
-        let erased = config.secrets.erase_before(ring.oldest);
-        erased.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
+    fn remove_ring_keys(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {
+        let removed = config.secrets.remove_keys_before(ring.oldest);
+        removed.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         self.member
             .server
             .core
@@ -244,8 +244,8 @@ impl RingKeys {
         }
     }
 
-    /// The metadata servers that may still have the erased ring keys.
-    fn missing_erasures(&self, row: &DestructionRow) -> Result<BTreeSet<NodeId>, MetadataError> {
+    /// The metadata servers that may still have the removed ring keys.
+    fn missing_removals(&self, row: &DestructionRow) -> Result<BTreeSet<NodeId>, MetadataError> {
         let mut missing = self.member.applied(|rows| metadata_nodes(rows, false))?;
         missing.extend(self.member.node.members().iter().map(|member| member.node));
         for by in &row.erased {

@@ -59,7 +59,7 @@ struct RingKeyDistribution {
     next: Option<(u32, u32)>,
 }
 
-/// Distributes, replaces and erases ring keys. It is one job, so that no key is sent while it is erased.
+/// Distributes, replaces and removes ring keys. It is one job, so that no key is sent while it is removed.
 #[derive(Default)]
 pub(crate) struct Rotation {
     sent: RingKeyDistribution,

@@ -32,7 +32,7 @@ pub fn open_destruction(rows: &impl Rows) -> Result<Option<(u64, DestructionRow)
 ///
 /// # Errors
 /// When the store is broken.
-pub fn is_ready_to_erase(
+pub fn is_ready_to_remove_keys(
     rows: &impl Rows,
     destruction: &DestructionRow,
     ring: &RingRow,

@@ -12,7 +12,7 @@ use crate::apply::ApplyResult;
 use crate::apply::level_checks::require_cluster_level;
 use crate::command::RecoveryCommand;
 use crate::feature_level;
-use crate::queries::ring_seals::{is_ready_to_erase, open_destruction};
+use crate::queries::ring_seals::{is_ready_to_remove_keys, open_destruction};
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
 use crate::tables::{RECOVERY, RING_KEY, RecoveryRow, TWO_OPERATORS};
@@ -58,7 +58,7 @@ fn confirm_key(
         }
         let ring = RING_KEY.get(txn, &())?.unwrap_or_default();
         match open_destruction(txn)?.filter(|(_, destruction)| destruction.begun.is_some()) {
-            Some((number, destruction)) if is_ready_to_erase(txn, &destruction, &ring)? => {
+            Some((number, destruction)) if is_ready_to_remove_keys(txn, &destruction, &ring)? => {
                 (row.renewed_for, row.oldest_ring) = (Some(number), ring.used);
             }
             None if row.key.is_some() => ring_key::count_removed_server(txn)?,

@@ -1,4 +1,4 @@
-//! Destroys what was deleted: erases the ring keys that open its keys in old logs, snapshots and backups.
+//! Destroys what was deleted: removes the ring keys that open its keys in old logs, snapshots and backups.
 //!
 //! ```text
 //! asked --another operator--> approved --waiting time--> begun --nothing left under old ring keys--> erasing --> done
@@ -8,7 +8,7 @@
 //! What the operators have named is deleted between the waiting time and the beginning
 //! ([`crate::apply::destruction`]). From the beginning on, only sealed rows have its names.
 //!
-//! Invariant: a ring key is erased only when no row is sealed under it, and a recovery key that opens it was
+//! Invariant: a ring key is removed only when no row is sealed under it, and a recovery key that opens it was
 //! replaced, whatever the leader believes.
 
 mod list;
@@ -19,7 +19,7 @@ use crate::apply::{ApplyError, ApplyResult};
 use crate::command::DestructionCommand;
 use crate::feature_level;
 use crate::queries::erasure::targets::has_stale_list;
-use crate::queries::ring_seals::{is_ready_to_erase, keepable_key, open_destruction};
+use crate::queries::ring_seals::{is_ready_to_remove_keys, keepable_key, open_destruction};
 use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply, TransferRefusal};
 use crate::store::StoreError;
@@ -68,7 +68,7 @@ pub(in crate::apply) fn apply(
             sealed,
         } => seal_target(txn, *number, *index, sealed),
         DestructionCommand::Begin { number } => begin(txn, wall, *number),
-        DestructionCommand::Erase { number } => erase(txn, *number),
+        DestructionCommand::Erase { number } => remove_ring_keys(txn, *number),
         DestructionCommand::Erased { number, by } => {
             let mut row = open(txn, *number)?;
             row.erased.retain(|known| known.node != by.node);
@@ -245,14 +245,14 @@ fn remove_plain_names(txn: &mut Txn<'_>) -> Result<(), StoreError> {
 }
 
 /// Repeating this changes nothing.
-fn erase(txn: &mut Txn<'_>, number: u64) -> ApplyResult {
+fn remove_ring_keys(txn: &mut Txn<'_>, number: u64) -> ApplyResult {
     let mut row = open(txn, number)?;
     if row.below > 0 {
         return Ok(Reply::Done);
     }
     let ring = RING_KEY.get(txn, &())?.unwrap_or_default();
     let recovery = RECOVERY.get(txn, &())?.unwrap_or_default();
-    if !is_ready_to_erase(txn, &row, &ring)? || recovery.is_stale_for(number) {
+    if !is_ready_to_remove_keys(txn, &row, &ring)? || recovery.is_stale_for(number) {
         return Err(Refusal::StillSealed.into());
     }
     row.old_recovery_keys = recovery.retired;
