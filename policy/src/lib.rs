@@ -36,7 +36,7 @@ mod public;
 mod request;
 mod resource;
 mod review;
-mod shares;
+mod dataset_access;
 mod statement;
 mod text;
 mod value;
@@ -45,7 +45,7 @@ pub use catalogue::claim_names;
 pub use error::PolicyError;
 pub use request::{ANONYMOUS, Context, Decision, NoKeys, Principal, Request};
 pub use review::{Finding, FindingKind};
-pub use shares::{shared_versions, without_shares};
+pub use dataset_access::{shared_versions, without_shares};
 
 use crate::request::Effect;
 use document::Node;

@@ -6,7 +6,7 @@
 //!             vault.rs      HashiCorp Vault or OpenBao, by their transit engine; vault_token.rs renews the token
 //!             pkcs11.rs     an HSM, by its PKCS#11 module; refused_pins.rs keeps it from being locked
 //!             program.rs    a program of the operator's
-//!             shares.rs     people, of whom some have to come together (`strongroom unseal`)
+//!             key_shares.rs people, of whom some have to come together (`strongroom unseal`)
 //! ```
 //!
 //! The key is asked for once, when a process starts, so a key service that is away stops no running server.
@@ -23,17 +23,17 @@ mod new_server;
 mod pkcs11;
 mod program;
 mod refused_pins;
-mod shares;
+mod key_shares;
 mod vault;
 mod vault_token;
 
 pub use new_server::write_server_secrets;
 pub use pkcs11::Pkcs11Key;
 pub use program::ProgramKey;
-pub use shares::KeyShares;
-pub use shares::Share;
-pub use shares::read_share;
-pub use shares::unseal;
+pub use key_shares::KeyShares;
+pub use key_shares::Share;
+pub use key_shares::read_share;
+pub use key_shares::unseal;
 pub use vault::VaultKey;
 
 use anyhow::{Context, Result, ensure};

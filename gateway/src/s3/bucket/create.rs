@@ -14,7 +14,7 @@ use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::ownership::{self, ObjectOwnership};
 use crate::s3::protocol::response::{Response, WithHeaders, ok};
 use crate::s3::protocol::tags::{self, MAX_BUCKET_TAGS};
-use crate::s3::sharing::{ACL_HEADERS, public_lists_not_allowed, store_bucket_list};
+use crate::s3::access_lists::{ACL_HEADERS, public_lists_not_allowed, store_bucket_list};
 use crate::xml::documents::CreateBucketConfiguration;
 use client::BucketError;
 use http::header::LOCATION;

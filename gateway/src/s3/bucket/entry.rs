@@ -3,7 +3,7 @@
 use crate::checksum;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::KeyEncoding;
-use crate::s3::sharing::Owners;
+use crate::s3::access_lists::Owners;
 use messages::metadata::WallTime;
 use s3s::dto::{ChecksumAlgorithm, ChecksumType, CommonPrefix, ETag, Object, ObjectStorageClass};
 use types::attributes::{self, ChecksumKind};

@@ -12,7 +12,7 @@ use crate::s3::gate::{Access, Listing, Permit};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::paging::{KeyEncoding, MAX_PAGE_ENTRIES, page_limit};
 use crate::s3::protocol::response::{self, Response};
-use crate::s3::sharing::Owners;
+use crate::s3::access_lists::Owners;
 use crate::xml;
 use messages::metadata::{ListEntry, ListPage};
 use s3s::S3Result;

@@ -19,7 +19,7 @@ use crate::s3::protocol::paging::KeyEncoding;
 use crate::s3::protocol::response::{self, Response};
 use crate::s3::protocol::version::parse_version;
 use crate::s3::protocol::version_headers::version_text;
-use crate::s3::sharing::Owners;
+use crate::s3::access_lists::Owners;
 use messages::metadata::{
     ListEntry, ListPage, ObjectVersion, VersionEntry, VersionPage, VersionPosition, Versioning,
 };

@@ -15,7 +15,7 @@ use crate::s3::protocol::document::Document;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::ownership::ObjectOwnership;
 use crate::s3::protocol::response::{Response, ok, xml};
-use crate::s3::sharing::{
+use crate::s3::access_lists::{
     ACL_HEADERS, check_disabled_list, check_new_list, shown_grants, store_bucket_list,
 };
 use messages::metadata::LookupRange;

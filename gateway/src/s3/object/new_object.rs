@@ -22,7 +22,7 @@ use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::lock::requested_lock;
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::{headers, storage_class, tags};
-use crate::s3::sharing::{self, ACL_HEADERS};
+use crate::s3::access_lists::{self, ACL_HEADERS};
 use client::GetError;
 use messages::metadata::{LookupRange, WriteCondition};
 use s3s::S3Result;
@@ -115,7 +115,7 @@ impl RequestedObject {
             permit.require(action, &change, Need::Grant).await?;
         }
         (attributes.owner, attributes.acl) =
-            sharing::of_new_object(&permit, self.acl, &change).await?;
+            access_lists::of_new_object(&permit, self.acl, &change).await?;
         permit.require_disks(attributes.storage_class).await?;
         let (method, customer) = self.encryption?;
         let encryption = NewEncryption::of_object(call, &permit, method, customer).await?;

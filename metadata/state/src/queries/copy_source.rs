@@ -4,7 +4,7 @@ use crate::command::CopiedVersion;
 use crate::queries::blob_pieces::{BlobPiece, VisiblePieces, pieces_in_range};
 use crate::queries::disk_classes::home_class;
 use crate::queries::manifest::ManifestError;
-use crate::queries::sharing_rules::{MAX_SHARED_PIECES, may_share};
+use crate::queries::reference_rules::{MAX_SHARED_PIECES, may_share};
 use crate::queries::versions::find_object;
 use crate::store::StoreError;
 use crate::store::txn::Rows;

@@ -30,7 +30,7 @@ pub mod removals;
 pub mod ring_seals;
 mod sent_copies;
 pub mod shard_deletions;
-pub mod sharing_rules;
+pub mod reference_rules;
 pub mod stale_rows;
 pub mod target_rows;
 pub mod time;

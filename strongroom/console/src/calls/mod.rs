@@ -9,7 +9,7 @@ mod in_process;
 mod operator;
 mod preview;
 mod readers;
-mod shares;
+mod dataset_access;
 mod takedown;
 
 use anyhow::{Context, Result};
@@ -63,11 +63,11 @@ enum Call {
     },
     Share {
         bucket: BucketName,
-        share: shares::Share,
+        share: dataset_access::Share,
     },
     Unshare {
         bucket: BucketName,
-        share: shares::Share,
+        share: dataset_access::Share,
     },
     Readers {
         bucket: BucketName,
@@ -149,9 +149,9 @@ impl Desk {
             Call::NewLabel { bucket } => delivery::new_label(&bucket)?,
             Call::Import(delivery) => self.import.begin(delivery)?,
             Call::LastImport {} => self.import.state(),
-            Call::Shares { bucket } => shares::list(&bucket)?,
-            Call::Share { bucket, share } => shares::add(&bucket, &share)?,
-            Call::Unshare { bucket, share } => shares::remove(&bucket, &share)?,
+            Call::Shares { bucket } => dataset_access::list(&bucket)?,
+            Call::Share { bucket, share } => dataset_access::add(&bucket, &share)?,
+            Call::Unshare { bucket, share } => dataset_access::remove(&bucket, &share)?,
             Call::Readers { bucket, days } => readers::report(&bucket, days)?,
             Call::Match {
                 bucket,

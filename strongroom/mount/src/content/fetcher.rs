@@ -6,7 +6,7 @@ use super::batches::{BATCH_BLOCKS, Batch, Gathering, Item, NEAR_BATCH_BLOCKS, Un
 use super::blocks::{Arrival, Blocks, Need};
 use super::leases::Leases;
 use super::pace::Pace;
-use super::shares::{Pieces, Share, divide};
+use super::portions::{Pieces, Portion, divide};
 use crate::cache::Cache;
 use crate::failure::Failure;
 use crate::ids::{BlockId, File, Inode};
@@ -189,9 +189,9 @@ impl Fetcher {
         }
         let ranges = Vec::from_iter(batch.items.iter().map(|it| (&*it.file, it.bytes())));
         let spans = self.version.divide(ranges).await;
-        let shares = divide(batch.items.into_iter().zip(spans)).into_iter();
-        let fetch = |(gateway, share)| self.fetch_near(gateway, share, unanswered.clone());
-        let fetches = join_all(shares.map(fetch));
+        let portions = divide(batch.items.into_iter().zip(spans)).into_iter();
+        let fetch = |(gateway, portion)| self.fetch_near(gateway, portion, unanswered.clone());
+        let fetches = join_all(portions.map(fetch));
         drop(unanswered);
         fetches.await;
     }
@@ -199,12 +199,12 @@ impl Fetcher {
     async fn fetch_near(
         &self,
         gateway: Option<GatewayId>,
-        mut share: Share,
+        mut portion: Portion,
         unanswered: Option<Arc<Unanswered>>,
     ) {
         // The failure may be of this gateway alone.
-        if self.receive(gateway, &mut share, unanswered).await.is_err() {
-            let rest = Vec::from_iter(share.into_iter().flat_map(Pieces::into_items));
+        if self.receive(gateway, &mut portion, unanswered).await.is_err() {
+            let rest = Vec::from_iter(portion.into_iter().flat_map(Pieces::into_items));
             self.fetch_anywhere(rest.into_iter(), None).await;
         }
     }
@@ -214,23 +214,23 @@ impl Fetcher {
         items: impl Iterator<Item = Item>,
         unanswered: Option<Arc<Unanswered>>,
     ) {
-        let mut share: Share = items.map(Pieces::from).collect();
-        if let Err(failure) = self.receive(None, &mut share, unanswered).await {
-            share.iter().for_each(|item| self.fail(item, &failure));
+        let mut portion: Portion = items.map(Pieces::from).collect();
+        if let Err(failure) = self.receive(None, &mut portion, unanswered).await {
+            portion.iter().for_each(|item| self.fail(item, &failure));
         }
     }
 
-    /// Settles blocks as they arrive, and leaves in `share` what is not settled.
+    /// Settles blocks as they arrive, and leaves in `portion` what is not settled.
     async fn receive(
         &self,
         gateway: Option<GatewayId>,
-        share: &mut Share,
+        portion: &mut Portion,
         unanswered: Option<Arc<Unanswered>>,
     ) -> Result<(), Failure> {
-        let ranges = Vec::from_iter(share.iter().map(|it| (&*it.file, it.bytes())));
+        let ranges = Vec::from_iter(portion.iter().map(|it| (&*it.file, it.bytes())));
         let (mut entries, sent) = self.version.read(gateway, ranges).await?;
         drop(unanswered);
-        while let Some(item) = share.front_mut() {
+        while let Some(item) = portion.front_mut() {
             match entries.begin(item.length()).await? {
                 Ok(stamp) => {
                     self.grant(item.file.inode, sent, stamp);
@@ -245,7 +245,7 @@ impl Fetcher {
                 }
                 Err(failure) => self.fail(item, &failure),
             }
-            share.pop_front();
+            portion.pop_front();
         }
         entries.finish().await;
         Ok(())

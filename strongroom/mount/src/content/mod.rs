@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! open, read --> what is missing or will be needed --> fetcher --> cluster, cache
-//!                blocks.rs, leases.rs,                 batches.rs, shares.rs
+//!                blocks.rs, leases.rs,                 batches.rs, portions.rs
 //!                trails.rs, walks.rs, pace.rs
 //! ```
 //!
@@ -14,7 +14,7 @@ mod blocks;
 mod fetcher;
 mod leases;
 mod pace;
-mod shares;
+mod portions;
 mod trails;
 mod walks;
 

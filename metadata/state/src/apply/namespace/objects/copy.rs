@@ -12,7 +12,7 @@ use crate::apply::{ApplyError, ApplyResult};
 use crate::command::{CopiedManifest, CopiedVersion, CopyObject, CopyPart};
 use crate::queries::blob_pieces::{BlobPiece, by_part, part_row, pieces_in_range};
 use crate::queries::manifest::{ManifestError, ManifestRowDraft, draft_manifest};
-use crate::queries::sharing_rules::{MAX_SHARED_PIECES, may_share};
+use crate::queries::reference_rules::{MAX_SHARED_PIECES, may_share};
 use crate::queries::versions::find_object;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::{Rows, Txn};

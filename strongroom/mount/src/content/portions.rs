@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// What one request asks for.
-pub(super) type Share = VecDeque<Pieces>;
+pub(super) type Portion = VecDeque<Pieces>;
 
 /// Blocks of one file that share a permit, a lookup and an audit record.
 pub(super) struct Pieces {
@@ -58,8 +58,8 @@ impl From<Item> for Pieces {
 /// `spans` cover the bytes of each item. A block goes to the gateway of its middle.
 pub(super) fn divide(
     items: impl Iterator<Item = (Item, Vec<Span>)>,
-) -> BTreeMap<Option<GatewayId>, Share> {
-    let mut shares = BTreeMap::<_, Share>::new();
+) -> BTreeMap<Option<GatewayId>, Portion> {
+    let mut portions = BTreeMap::<_, Portion>::new();
     for (item, spans) in items {
         let (mut reached, last) = (item.blocks.start, spans.len() - 1);
         for (at, (bytes, gateway)) in spans.into_iter().enumerate() {
@@ -72,15 +72,15 @@ pub(super) fn divide(
                 continue;
             }
             reached = blocks.end;
-            let (file, share) = (Arc::clone(&item.file), shares.entry(gateway).or_default());
+            let (file, portion) = (Arc::clone(&item.file), portions.entry(gateway).or_default());
             let next = Item { file, blocks };
-            match share.back_mut().filter(|it| it.takes(&next)) {
+            match portion.back_mut().filter(|it| it.takes(&next)) {
                 Some(earlier) => earlier.blocks.push_back(next.blocks),
-                None => share.push_back(next.into()),
+                None => portion.push_back(next.into()),
             }
         }
     }
-    shares
+    portions
 }
 
 #[cfg(test)]
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
     use crate::ids::Inode;
 
-    /// Each block is in one share, and a gateway gets one item for a run of a file.
+    /// Each block is in one portion, and a gateway gets one item for a run of a file.
     /// Method: spans that end at tenths of blocks, in a file whose last block is short.
     #[test]
     fn blocks_go_to_the_gateway_of_their_middle() {
@@ -115,8 +115,8 @@ mod tests {
             item(6..10, &[(61, 2), (80, 0), (91, 1)]),
             item(3..4, &[(40, 1)]),
         ];
-        let shown = |(id, share): (Option<GatewayId>, Share)| {
-            let blocks = Vec::from_iter(share.into_iter().map(|it| it.blocks));
+        let shown = |(id, portion): (Option<GatewayId>, Portion)| {
+            let blocks = Vec::from_iter(portion.into_iter().map(|it| it.blocks));
             format!("{}: {blocks:?}", id.map_or(0, |it| it.0))
         };
         assert_eq!(
