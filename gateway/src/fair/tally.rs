@@ -52,11 +52,13 @@ impl Tally {
             let is_open = Arc::get_mut(row).is_none();
             let counts = row.take();
             let has_counts = counts != TrafficCounts::default();
-            taken.extend(has_counts.then(|| ReportedRow {
-                bucket: row.bucket,
-                job: row.job.to_string(),
-                counts,
-            }));
+            if has_counts {
+                taken.push(ReportedRow {
+                    bucket: row.bucket,
+                    job: row.job.to_string(),
+                    counts,
+                });
+            }
             has_counts || is_open
         });
         taken

@@ -140,12 +140,13 @@ async fn find_typed(
     );
     let mut forms = vec![(attribute, typed)];
     if let Some((name, domain)) = typed.rsplit_once('@') {
-        forms.extend(is_windows.then_some(("userPrincipalName", typed)));
+        if is_windows {
+            forms.push(("userPrincipalName", typed));
+        }
         let domain = Dn::parse(&format!("dc={}", domain.replace('.', ",dc=")));
-        forms.extend(
-            (domain.is_some() && domain == settings.people_base.domain())
-                .then_some((attribute, name)),
-        );
+        if domain.is_some() && domain == settings.people_base.domain() {
+            forms.push((attribute, name));
+        }
     } else if let Some((_, name)) = typed
         .split_once('\\')
         .filter(|(_, name)| is_windows && is_name(name))

@@ -44,7 +44,9 @@ impl<'a> BucketFinder<'a> {
             return Ok(None);
         }
         let named = self.audit.core.named_bucket(id).await?;
-        self.missing.extend(named.is_none().then_some(id));
+        if named.is_none() {
+            self.missing.push(id);
+        }
         Ok(named)
     }
 

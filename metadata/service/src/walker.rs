@@ -207,8 +207,9 @@ impl<C: Send> Walker<C> {
         let advance = round.has_advanced.then_some(self.advances).or(last_advance);
         self.last_advance.extend(advance.map(|at| (bucket, at)));
         self.cursors.insert(bucket, round.cursor);
-        self.walked
-            .extend((round.page == Page::More).then_some(bucket));
+        if round.page == Page::More {
+            self.walked.push(bucket);
+        }
         None
     }
 }

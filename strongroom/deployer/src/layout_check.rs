@@ -39,7 +39,9 @@ impl<'a> FutureDisks<'a> {
             disks.push(Disk { id, node, class });
             // Its server answers, and the disk does not.
             let is_dead = known.folder.is_some() && !state.space.contains_key(&id);
-            takers.extend((!known.draining && !is_dead).then_some(id));
+            if !known.draining && !is_dead {
+                takers.insert(id);
+            }
         }
         let mut racks = present_racks(state);
         for (made_up, machine) in (0..=u64::MAX).rev().zip(&wanted.machines) {
@@ -56,7 +58,9 @@ impl<'a> FutureDisks<'a> {
                     (disk.folder.as_ref()).is_some_and(|it| machine.drain.contains(it));
                 if machine.leaving || is_drained {
                     takers.remove(&disk.disk);
-                    emptied.extend((disk.slots > 0).then_some((disk.disk, &*machine.name)));
+                    if disk.slots > 0 {
+                        emptied.insert(disk.disk, &*machine.name);
+                    }
                 }
             }
             let folders: Option<Vec<&String>> =

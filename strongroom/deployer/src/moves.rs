@@ -158,10 +158,12 @@ pub(super) fn of_other_servers(
     moved.sort_by_key(|(serves, _)| *serves);
     for (serves, found) in moved {
         let (node, patience) = (found.node, Duration::ZERO);
-        steps.extend(serves.then(|| Step {
-            about: format!("{}: {node} may stop", found.server.machine.name),
-            action: Action::MayStop { node, patience },
-        }));
+        if serves {
+            steps.push(Step {
+                about: format!("{}: {node} may stop", found.server.machine.name),
+                action: Action::MayStop { node, patience },
+            });
+        }
         if found.server.role != Metadata && !(found.is_named() && found.arrival().answers(target)) {
             steps.push(point(found.server, &members));
             steps.push(move_server(&found, issuer));

@@ -420,7 +420,8 @@ fn group_tables(
     let mut tables = Vec::new();
     for file in files.collect::<BTreeSet<Vec<u8>>>() {
         match ArchivedGroupTable::decode(&file) {
-            Ok(table) => tables.extend((table.cluster == cluster).then_some(table)),
+            Ok(table) if table.cluster == cluster => tables.push(table),
+            Ok(_) => {}
             Err(error) => eprintln!("note: a group table is left out: {error}"),
         }
     }

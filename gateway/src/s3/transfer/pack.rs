@@ -148,7 +148,9 @@ pub(super) struct Malformed;
 impl Plaintext {
     pub(super) fn push(&mut self, piece: Bytes) {
         self.length += piece.len();
-        self.pieces.extend((!piece.is_empty()).then_some(piece));
+        if !piece.is_empty() {
+            self.pieces.push_back(piece);
+        }
     }
 
     /// At least one byte, and at most `most`. `None`: there is none now.

@@ -194,7 +194,9 @@ impl TrailWriter {
         if end >= open.written {
             open.written = (end + ZEROED_AHEAD).min(open.size);
             let zeros = ByteCount::new(open.written.saturating_sub(end)).as_usize();
-            frame.extend((zeros > 0).then(|| (ByteOffset::new(end), Buffer::zeroed(zeros))));
+            if zeros > 0 {
+                frame.push((ByteOffset::new(end), Buffer::zeroed(zeros)));
+            }
         }
         Arc::clone(&open.file.file).write_and_sync(frame).await?;
         open.at += length;

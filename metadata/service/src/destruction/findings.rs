@@ -60,7 +60,9 @@ impl Destructions {
                     .iter()
                     .map(|it| it.version),
             );
-            known.extend(is_absent(store, &object)?.then_some(ELSEWHERE));
+            if is_absent(store, &object)? {
+                known.push(ELSEWHERE);
+            }
             Ok(versions.into_iter().find(|id| !known.contains(id)))
         };
         match self.core.read(unknown).await? {

@@ -171,7 +171,9 @@ impl Destructions {
             for (.., it) in noted {
                 buckets.entry(it.at.1).or_insert(it.bucket);
                 // A shard that is left has not had the member, or is outstanding itself.
-                erased.extend((it.member.is_none() || !is_alive(store, it.version)?).then_some(it));
+                if it.member.is_none() || !is_alive(store, it.version)? {
+                    erased.push(it);
+                }
             }
             for row in ERASURE_OUTCOMES.entries(store, &number.bytes()) {
                 let ((_, index), outcome) = row?;

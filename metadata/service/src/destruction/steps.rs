@@ -167,8 +167,12 @@ impl Job<Destructions> for Destruction {
                 return Ok(Outcome::More);
             }
         }
-        let deletes = matches!(step, DestructionStep::Delete { .. });
-        let _guard = deletes.then_some(destructions.record_deleted().await?);
+        // Every step records first: the last deletions are recorded by the step that follows them.
+        let guard = destructions.record_deleted().await?;
+        if !matches!(step, DestructionStep::Delete { .. }) {
+            // Only a deletion makes a cancellation wait.
+            drop(guard);
+        }
         match step {
             DestructionStep::Wait(reason) => return Ok(Outcome::waiting(reason)),
             DestructionStep::Delete { number } => {

@@ -238,7 +238,9 @@ fn inspect_page(
             laid_out.insert(row.wanted);
         } else {
             let blobs = found.without_groups.entry(row.wanted).or_default();
-            blobs.extend(row.failure.is_none().then_some(blob));
+            if row.failure.is_none() {
+                blobs.push(blob);
+            }
         }
     }
     Ok(found)

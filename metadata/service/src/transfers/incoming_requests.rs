@@ -345,10 +345,12 @@ impl Transfers {
                 Some(before) => head.modified < before || attributes.erased.is_some(),
                 None => request.record.is_in(length, &attributes),
             };
-            versions.extend(has_it.then_some((
-                head.version,
-                attributes.erased.as_ref().map(|it| it.destruction),
-            )));
+            if has_it {
+                versions.push((
+                    head.version,
+                    attributes.erased.as_ref().map(|it| it.destruction),
+                ));
+            }
         }
         // The request stays open for the others.
         versions.truncate(MAX_RECORD_VERSIONS / 2);

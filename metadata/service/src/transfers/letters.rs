@@ -268,7 +268,9 @@ pub(super) fn sources(
     let mut all = Vec::from_iter(source.filter(|it| it.0 == from).map(|it| it.1));
     for row in RECEIVED.entries(store, &from.to_string().bytes()) {
         let ((_, theirs), received) = row?;
-        all.extend((received.mirror == bucket && !all.contains(&theirs)).then_some(theirs));
+        if received.mirror == bucket && !all.contains(&theirs) {
+            all.push(theirs);
+        }
     }
     Ok(all)
 }

@@ -40,7 +40,9 @@ impl Transfers {
                 Some(targets) => targets,
                 None => self.core.named_targets(number).await?.targets.into(),
             };
-            lists.extend(row.list.is_some().then(|| (key, Arc::clone(&targets))));
+            if row.list.is_some() {
+                lists.insert(key, Arc::clone(&targets));
+            }
             all.push((number, row, targets));
         }
         *self.opened_lists.lock() = lists;

@@ -65,7 +65,9 @@ impl Transfers {
             for copy in copies.await?.into_iter().take(MAX_COMPARED) {
                 has_it = has_it.max(self.is_copy_of(request, copy).await?);
             }
-            versions.extend((has_it != Some(false)).then_some(version));
+            if has_it != Some(false) {
+                versions.push(version);
+            }
         }
         Ok(versions)
     }

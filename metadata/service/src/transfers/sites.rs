@@ -151,7 +151,9 @@ impl Transfers {
                 let mut senders = BTreeSet::new();
                 for row in RECEIVED.scan(store, &[]) {
                     let ReceivedRow { site, mirror, .. } = row?.1;
-                    senders.extend(is_named(mirror).then_some(site));
+                    if is_named(mirror) {
+                        senders.insert(site);
+                    }
                 }
                 let mut outstanding = Vec::new();
                 for ((site, bucket), transfers) in exports {

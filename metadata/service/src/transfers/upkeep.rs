@@ -95,7 +95,9 @@ fn due_commands(store: &Store) -> Result<Vec<TransferCommand>, StoreError> {
 fn deleted_with(store: &Store, kind: &str) -> Result<Vec<BucketId>, StoreError> {
     let mut deleted = Vec::new();
     for bucket in buckets_with(store, kind)? {
-        deleted.extend((!BUCKETS.contains(store, &bucket)?).then_some(bucket));
+        if !BUCKETS.contains(store, &bucket)? {
+            deleted.push(bucket);
+        }
     }
     Ok(deleted)
 }

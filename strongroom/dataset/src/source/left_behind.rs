@@ -114,8 +114,12 @@ impl LeftBehind {
 
     pub(super) fn report(&self, client: &S3Client, bucket: &str, carried: Carried) -> Vec<String> {
         let mut report = vec![ALWAYS.to_owned()];
-        report.extend((!carried.history).then(|| UNLESS_CARRIED_OVER.to_owned()));
-        report.extend((!carried.tags).then(|| "tags of objects, if any".to_owned()));
+        if !carried.history {
+            report.push(UNLESS_CARRIED_OVER.to_owned());
+        }
+        if !carried.tags {
+            report.push("tags of objects, if any".to_owned());
+        }
         let is_carried = |header: &str| {
             carried.locks && header.starts_with("x-amz-object-lock-")
                 || carried.named_keys && header == "x-amz-server-side-encryption"
@@ -126,11 +130,9 @@ impl LeftBehind {
             .zip(HEADERS)
             .filter(|(seen, (name, ..))| seen.load(Relaxed) && !is_carried(name));
         report.extend(seen.map(|(_, (.., what))| what.to_owned()));
-        report.extend(
-            self.has_respelled
-                .load(Relaxed)
-                .then(|| RESPELLED.to_owned()),
-        );
+        if self.has_respelled.load(Relaxed) {
+            report.push(RESPELLED.to_owned());
+        }
         if let Some(why) = self.unknown_tags.get() {
             report.push(format!(
                 "tags of objects, if any; the source does not say: {why}"

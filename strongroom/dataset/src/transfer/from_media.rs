@@ -300,7 +300,9 @@ pub(crate) fn check(paths: &[PathBuf], as_json: bool) -> Result<()> {
             for group in &media.groups {
                 let damage = group.damage();
                 damaged += damage.blocks;
-                readable.extend((!damage.is_lost).then_some(group));
+                if !damage.is_lost {
+                    readable.push(group);
+                }
                 done.fetch_add(group.length, Relaxed);
             }
             Ok(())

@@ -202,13 +202,11 @@ fn chosen(link: &Link<'_>, options: &Options) -> Result<BTreeSet<String>> {
         match Transfers::of(link.near, &name) {
             Err(error)
                 if refusal(&error).is_some_and(|it| [403, 404].contains(&it.status.as_u16())) => {}
-            found => chosen.extend(
-                found?
-                    .replications
-                    .iter()
-                    .any(|it| it.site == link.site)
-                    .then_some(name),
-            ),
+            found => {
+                if found?.replications.iter().any(|it| it.site == link.site) {
+                    chosen.insert(name);
+                }
+            }
         }
     }
     Ok(chosen)

@@ -104,7 +104,9 @@ impl Planner<'_> {
 
     pub(super) fn add_member(&mut self, machine: &Machine, number: &str) {
         let mut words = vec!["metadata", "add", number];
-        words.extend(machine.metadata_reader.then_some("--reader"));
+        if machine.metadata_reader {
+            words.push("--reader");
+        }
         let what = if machine.metadata_reader {
             "reader"
         } else {

@@ -54,7 +54,9 @@ impl Replication {
             format!("AWS_SHARED_CREDENTIALS_FILE={CREDENTIALS}"),
             format!("AWS_PROFILE={}", access_keys::SOURCE_PROFILE),
         ];
-        lines.extend((self.ca != Trust::System).then(|| format!("AWS_CA_BUNDLE={CA}")));
+        if self.ca != Trust::System {
+            lines.push(format!("AWS_CA_BUNDLE={CA}"));
+        }
         lines.push(format!("REPLICATION_OPTIONS=\"{}\"", options.join(" ")));
         lines
     }

@@ -118,7 +118,9 @@ pub(super) fn make_first(
         .map(str::to_owned)
         .to_vec();
         words.extend(plan::addresses(first.machine, Metadata));
-        words.extend((let_all_in || is_newest).then(|| "--let-all-in".to_owned()));
+        if let_all_in || is_newest {
+            words.push("--let-all-in".to_owned());
+        }
         words.push(
             if transfer.tables.is_empty() {
                 "--no-group-table"

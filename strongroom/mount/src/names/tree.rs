@@ -137,7 +137,9 @@ impl Tree {
         let mut key = self.prefix.clone();
         for node in path.iter().rev().map(|inode| self.node(*inode)) {
             key.push_str(node.part());
-            key.extend(node.is_folder.then_some('/'));
+            if node.is_folder {
+                key.push('/');
+            }
         }
         key
     }

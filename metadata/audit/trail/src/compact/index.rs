@@ -60,7 +60,9 @@ impl CompactFile {
                 let dominates = |label: &Label| {
                     label.dominates(bucket) && requester.iter().any(|it| label.dominates(it))
                 };
-                targets.extend(label.is_none_or(dominates).then_some(target));
+                if label.is_none_or(dominates) {
+                    targets.insert(target);
+                }
             }
         }
         for condition in terms::conditions(filter, self.summary.terms) {

@@ -196,7 +196,9 @@ fn stream(
         };
         match request() {
             Ok(took) => {
-                stored.extend(step.writes().then_some(object));
+                if step.writes() {
+                    stored.push(object);
+                }
                 bytes += took.bytes;
                 outcome.count(took.all);
             }

@@ -339,7 +339,11 @@ fn configuration(
         s3_key: options.s3_key.clone().filter(|_| gateway),
         admin: options.admin.clone(),
         health: options.health.clone(),
-        disks: (!gateway).then_some(absolute(&options.disks)?),
+        disks: if gateway {
+            None
+        } else {
+            Some(absolute(&options.disks)?)
+        },
         spinning_disks: absolute(&options.spinning_disks)?,
         certificate: home.certificate(),
         ca: home.ca(),

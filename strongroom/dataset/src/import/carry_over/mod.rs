@@ -111,13 +111,12 @@ impl<'a> CarryOver<'a> {
             .transpose()?
             .unwrap_or_default();
         let count = self.passed_over.into_inner();
-        left.extend(
-            (count > 0)
-                .then(|| format!("old versions whose key has a later one here already: {count}")),
-        );
-        left.extend((surplus > 0).then(|| {
-            format!("deletions of versions; the bucket keeps {surplus} more than the source has")
-        }));
+        if count > 0 {
+            left.push(format!("old versions whose key has a later one here already: {count}"));
+        }
+        if surplus > 0 {
+            left.push(format!("deletions of versions; the bucket keeps {surplus} more than the source has"));
+        }
         Ok(left)
     }
 

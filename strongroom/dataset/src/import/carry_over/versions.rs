@@ -131,7 +131,9 @@ impl<'a> Histories<'a> {
             ("prefix", self.prefix),
         ];
         // The versions of one key are asked for often, and are few.
-        query.extend((!self.prefix.is_empty()).then_some(("max-keys", "20")));
+        if !self.prefix.is_empty() {
+            query.push(("max-keys", "20"));
+        }
         let given = [
             ("key-marker", &*markers.0),
             ("version-id-marker", &*markers.1),

@@ -75,9 +75,9 @@ pub(super) fn read(folder: &Path) -> Result<Accounts> {
             "service accounts, and the policies that limit them",
         ),
     ] {
-        accounts
-            .left_behind
-            .extend((count > 0).then(|| format!("{what}: {count}")));
+        if count > 0 {
+            accounts.left_behind.insert(format!("{what}: {count}"));
+        }
     }
     accounts.left_behind.append(&mut catalogue.left_behind);
     Ok(accounts)

@@ -96,7 +96,9 @@ fn actions_here<'a>(
     let mut added = Vec::new();
     for (action, decider) in DECIDED_BY {
         if kept.iter().any(|pattern| covers(pattern, decider)) {
-            added.extend((!kept.iter().any(|pattern| covers(pattern, action))).then_some(action));
+            if !kept.iter().any(|pattern| covers(pattern, action)) {
+                added.push(action);
+            }
         } else if allows && !SELF_SUFFICIENT.contains(&action) {
             dropped.extend(kept.extract_if(.., |pattern| covers(pattern, action)));
         }
