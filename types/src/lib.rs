@@ -21,7 +21,7 @@
 //! | [`codec`] | how all of that is encoded |
 //! | [`folded_name`] | paths without what machines write differently |
 //! | [`reason`] | codes of errors, for programs |
-//! | [`text`], [`wording`] | files as people save them; counts and lists in messages for people |
+//! | [`wording`] | counts and lists in messages for people |
 //! | [`spelling`] | the forms in which people type a key or a person |
 //! | [`Backoff`] | the pauses between attempts |
 //! | [`background`] | the mark of tasks and threads that a server cannot do without |
@@ -56,7 +56,6 @@ mod shard_key;
 pub mod size;
 pub mod spelling;
 pub mod storage_class;
-pub mod text;
 mod wall_time;
 pub mod wording;
 

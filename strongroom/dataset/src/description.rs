@@ -7,6 +7,7 @@ use cli::client::s3_client::S3Client;
 use cli::output::display::printable;
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
+use host::text::decode_text;
 use messages::metadata::{DatasetDescription, MAX_CARD_BYTES, ParentDataset};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use types::text::decode_text;
 
 #[derive(clap::Args)]
 pub(super) struct CardOption {

@@ -11,6 +11,7 @@ use cli::client::s3_client::S3Client;
 use cli::output::display::{date, printable, size};
 use cli::output::json_text::write_json;
 use host::stdout::{write_exact, write_line};
+use host::text::{TextError, TextReader};
 use messages::metadata::{ListEnd, ListLine, ListSignature, ListStart, ListedObject, WallTime};
 use reqwest::Method;
 use rustls::pki_types::CertificateDer;
@@ -19,7 +20,6 @@ use std::cmp::Ordering;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use types::text::{TextError, TextReader};
 
 /// The longest line has a card of 96 KiB, in which JSON may take six bytes for one.
 const MAX_LINE_BYTES: usize = 4 << 20;

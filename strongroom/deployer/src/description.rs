@@ -218,7 +218,6 @@ pub(super) fn fill_named(template: &str, host: &str, server: &str, role: &str) -
 impl ClusterDescription {
     /// Reads the text of a file in `folder`. Files that the text names are relative to it.
     pub(super) fn parse(text: &str, folder: &Path) -> Result<Self, Vec<Mistake>> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let (mut reader, root) = TomlReader::new(text);
         let root = root.get_ref();
         reader.only(
@@ -678,6 +677,7 @@ disks = [\"/srv/disk-0\"]
         );
         assert_eq!(well.warnings.len(), 1, "{:?}", well.warnings);
         let saved = format!("\u{feff}{}", WELL.replace('\n', "\r\n"));
+        let saved = host::text::decode_text(saved.as_bytes()).unwrap();
         assert_eq!(read(&saved).machines, well.machines);
     }
 

@@ -1,5 +1,6 @@
 //! Small files that must be complete or absent: keys, certificates, configuration.
 
+use crate::text::{TextReader, decode_text};
 use anyhow::{Context, Result, ensure};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -9,7 +10,6 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use types::ByteCount;
 use types::size::{KIB, MIB};
-use types::text::{TextReader, decode_text};
 
 /// The longest texts that people hand to a command are receipts.
 pub const MAX_TEXT_BYTES: u64 = 4 * MIB;

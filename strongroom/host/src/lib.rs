@@ -3,6 +3,7 @@
 //! ```text
 //! the process   runtime.rs, background_task.rs, shutdown_signal.rs, process_end.rs, working_folder.rs
 //! its files     files.rs                 small files that are complete or absent
+//!               text.rs                  UTF-8 and UTF-16, as editors save them
 //!               server_folder.rs         what a server keeps where
 //!               config_file.rs           a server's configuration
 //!               connection_file.rs       how an operator reaches the cluster
@@ -40,5 +41,6 @@ pub mod server_folder;
 pub mod shutdown_signal;
 pub mod size;
 pub mod stdout;
+pub mod text;
 pub mod typed_secret;
 pub mod working_folder;

@@ -16,13 +16,14 @@ use crate::s3::protocol::document::{Document, write_document};
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::response::{Response, XML, no_content, typed};
 use client::BucketError;
+use encoding_rs::{Encoding, UTF_8};
 use messages::metadata::{BucketSetting, MetadataError};
 use policy::{Policy, PolicyKind, shared_versions, without_shares};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use serde_json::Value;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use types::acl::Acl;
-use types::text::decode_text;
 
 /// The feature level from which every gateway reads a policy that names an action such as `s3:GetObjectAnnotation`. A
 /// gateway of 0.5.0 would fail every request to the bucket.
@@ -30,7 +31,9 @@ const NEW_ACTIONS_LEVEL: u32 = 11;
 
 /// The text of a policy.
 pub(super) fn text(document: &Document) -> S3Result<String> {
-    decode_text(&document.bytes).map_err(|_| {
+    let (encoding, mark) = Encoding::for_bom(&document.bytes).unwrap_or((UTF_8, 0));
+    let text = encoding.decode_without_bom_handling_and_without_replacement(&document.bytes[mark..]);
+    text.map(Cow::into_owned).ok_or_else(|| {
         s3_error!(
             MalformedPolicy,
             "The policy is not text in UTF-8 or UTF-16."

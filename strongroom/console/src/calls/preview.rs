@@ -5,11 +5,11 @@ use anyhow::{Context, Result, ensure};
 use axum::http::Method;
 use bytes::Bytes;
 use cli::arguments::csv_rows::{SEPARATORS, records};
+use host::text::decode_text;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::io::{self, Read, Seek, SeekFrom};
 use types::BucketName;
-use types::text::decode_text;
 
 const MAX_MEDIA_BYTES: u64 = 32 << 20;
 const TEXT_BYTES: u64 = 64 << 10;

@@ -13,13 +13,13 @@ use crate::source::{Source, SourceFile};
 use crate::spool::{Sorted, Spool};
 use anyhow::{Context, Result, ensure};
 use host::files::MAX_TEXT_BYTES;
+use host::text::TextReader;
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use types::folded_name::unpadded;
 use types::size::MIB;
-use types::text::TextReader;
 
 const DECLARATION: &str = "bagit.txt";
 const INFO: &str = "bag-info.txt";

@@ -9,8 +9,8 @@
 use super::{excerpt, parse_sum};
 use crate::listed_sum::ListedSum;
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use host::text::TextError;
 use std::io::BufRead;
-use types::text::TextError;
 
 /// A key has at most 1024 bytes. The rest is for the folders above the data set.
 pub(super) const MAX_LINE_BYTES: usize = 16 << 10;

@@ -7,12 +7,12 @@ use crate::scratch_file::ScratchFile;
 use crate::source::{Source, SourceFile};
 use anyhow::Result;
 use gateway::BodyHasher;
+use host::text::TextReader;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek};
 use std::path::Path;
 use types::attributes::ChecksumAlgorithm::Sha256;
 use types::size::MIB;
-use types::text::TextReader;
 
 pub(super) enum ListFile {
     Local(File),

@@ -6,8 +6,8 @@ use crate::listed_sum::ListedSum;
 use anyhow::{Context, Result, bail, ensure};
 use cli::arguments::csv_rows::SEPARATORS;
 use csv::{ByteRecord, Reader, ReaderBuilder};
+use host::text::TextError;
 use std::io::{self, Read};
-use types::text::TextError;
 
 /// The heading or the first checksum is within this many bytes.
 const SEARCHED_BYTES: u64 = 64 << 10;

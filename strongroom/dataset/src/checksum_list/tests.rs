@@ -1,8 +1,8 @@
 use super::*;
+use host::text::TextReader;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 use std::io::{BufReader, Read};
-use types::text::TextReader;
 
 const A: &str = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08";
 

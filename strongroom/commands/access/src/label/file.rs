@@ -9,13 +9,13 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use cli::arguments::csv_rows::{SEPARATORS, records};
+use host::text::decode_text;
 use std::collections::BTreeMap;
 use std::path::Path;
 use toml::Spanned;
 use types::LabelCatalogue;
 use types::label_catalogue::{LabelEntry, LabelKind, fold};
 use types::spelling::composed;
-use types::text::decode_text;
 
 /// Longest file: some hundred times as long as that of a large organisation.
 const MAX_FILE_BYTES: u64 = 4 << 20;

@@ -4,10 +4,10 @@ use super::list_text::{Line, Names, parse};
 use super::targets::{BucketArg, ObjectArg};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cli::output::csv_text::{csv_line, is_formula};
+use host::text::TextError;
 use messages::resolution::{self, ListLine, NamedBucket};
 use std::io::Read;
 use types::ObjectKey;
-use types::text::TextError;
 
 const MAX_FILE_BYTES: u64 = 64 << 20;
 const HOW_TO_NAME: &str = "it is read as BUCKET/KEY; plain keys need --in BUCKET, and a table needs headings such as bucket, key, member or sha256";

@@ -109,7 +109,7 @@ impl KeyReader {
     fn add_file(&mut self, file: &Path) -> Result<()> {
         let bytes = Zeroizing::new(std::fs::read(file)?);
         // Whatever is not UTF-8 can only be in a comment.
-        let text = types::text::decode_text(&bytes)
+        let text = host::text::decode_text(&bytes)
             .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
         let text = Zeroizing::new(text);
         for (number, line) in (1..).zip(text.lines()) {
