@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! browser --http, loopback--> guard --> files     what the pages consist of, in web/
-//!                                  |--> commands  the operators' pages: `strongroom status --json` and others, as processes
-//!                                  `--> calls/    all that has names of objects: in this process, so in no command line
+//!                                  |--> commands  the operators' pages: the reports of `strongroom status` and others
+//!                                  `--> calls/    all that has names of objects: in bodies, so in no address
 //! ```
 //!
 //! The console can do what its user's commands can, with the same certificate or access key. So the servers need no
@@ -94,7 +94,7 @@ fn router(guard: Arc<Guard>, cluster: &Cluster) -> Router {
     let router = match cluster.is_named() {
         true => Router::new()
             .route("/command", get(commands::read).post(commands::change))
-            .with_state(Arc::new(Commands::new(cluster.file())))
+            .with_state(Arc::new(Commands::new(cluster)))
             .route("/", get(async || files::find("index.html"))),
         false => Router::new().route("/", get(async || files::find("steward.html"))),
     };

@@ -25,7 +25,7 @@ pub(super) struct CardOption {
 
 /// As the gateway describes a version.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Description {
+pub struct Description {
     pub(super) name: String,
     pub(super) identity: String,
     created: String,
@@ -44,7 +44,7 @@ impl CardOption {
 }
 
 impl Description {
-    pub(super) fn get(client: &S3Client, bucket: &str, version: &str) -> Result<Self> {
+    pub fn get(client: &S3Client, bucket: &str, version: &str) -> Result<Self> {
         let answer = client.request(
             &Method::GET,
             bucket,

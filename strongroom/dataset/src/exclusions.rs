@@ -27,7 +27,7 @@ impl Exclusions {
 }
 
 /// A path counts from the top of the source.
-fn pattern(text: &str) -> Result<Pattern, String> {
+pub(super) fn pattern(text: &str) -> Result<Pattern, String> {
     let text = match text.trim_end_matches('/') {
         "" => return Err("it names nothing".to_owned()),
         path if path.contains('/') => {

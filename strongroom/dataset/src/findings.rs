@@ -8,7 +8,7 @@ use cli::output::json_text::write_json;
 use host::stdout::write_line;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub(super) const EXCLUDED: &str = "--exclude leaves it out";
 
@@ -132,12 +132,23 @@ impl Findings {
 
     /// Prints a line for each, in the order of their names.
     pub(super) fn print(self, as_json: bool) -> Result<()> {
+        match as_json {
+            true => self.each_json(|finding| write_json(&finding)),
+            false => self.print_text(),
+        }
+    }
+
+    pub(super) fn each_json(self, each: impl Fn(Value) -> Result<()>) -> Result<()> {
         for finding in self.into_sorted()?.iter()? {
             let (name, (kind, detail)) = finding?;
-            if as_json {
-                write_json(&json!({ "finding": kind, "name": name, "detail": detail }))?;
-                continue;
-            }
+            each(json!({ "finding": kind, "name": name, "detail": detail }))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn print_text(self) -> Result<()> {
+        for finding in self.into_sorted()?.iter()? {
+            let (name, (kind, detail)) = finding?;
             let kind = json!(kind).as_str().unwrap_or_default().replace('_', " ");
             let name = match name.trim() == name {
                 true => name,

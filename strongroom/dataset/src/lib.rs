@@ -45,8 +45,8 @@ use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
 use cli::output::display::{size, table};
 use cli::output::json_text::{write_done, write_json};
-use description::{CardOption, Description};
-use host::stdout::write_line;
+use description::CardOption;
+use host::stdout::{write_exact, write_line};
 use new_bucket::CreateOption;
 use reqwest::Method;
 use serde::Deserialize;
@@ -57,6 +57,10 @@ use staging::Staging;
 use std::path::PathBuf;
 use transfer::{equality, failover, from_media, mirror, replication, to_media};
 use types::spelling::composed;
+
+pub use description::Description;
+pub use import::{FolderImport, ImportEntry};
+pub use manifest::manifest_pages;
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -304,7 +308,7 @@ pub fn run(options: Options) -> Result<()> {
         Action::Demote { source } => mirror::demote(&client, source.whole_bucket()?, options.json),
         Action::Redact { shard } => redact::run(&client, shard.as_ref(), options.json),
         Action::Manifest { source, version } => {
-            manifest::print(&client, source.whole_bucket()?, &version)
+            manifest_pages(&client, source.whole_bucket()?, &version, write_exact)
         }
         Action::Fork {
             source,
@@ -318,7 +322,13 @@ pub fn run(options: Options) -> Result<()> {
             (&target, &create, tag.as_deref()),
             options.json,
         ),
-        Action::Import(import) => import::run(&client, &import, options.json),
+        Action::Import(import) => {
+            let print = |(ImportEntry::Finding(it) | ImportEntry::Summary(it))| write_json(&it);
+            match options.json {
+                true => import::run(&client, &import, Some(&print)),
+                false => import::run(&client, &import, None),
+            }
+        }
         Action::Show { source, version } => {
             Description::get(&client, source.whole_bucket()?, &version)?.print(options.json)
         }

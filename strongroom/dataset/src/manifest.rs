@@ -10,8 +10,8 @@ use cli::arguments::signed_text::signer;
 use cli::client::s3_client::S3Client;
 use cli::output::display::{date, printable, size};
 use cli::output::json_text::write_json;
-use host::stdout::{write_exact, write_line};
 use host::text::{TextError, TextReader};
+use host::stdout::write_line;
 use messages::metadata::{ListEnd, ListLine, ListSignature, ListStart, ListedObject, WallTime};
 use reqwest::Method;
 use rustls::pki_types::CertificateDer;
@@ -26,8 +26,13 @@ const MAX_LINE_BYTES: usize = 4 << 20;
 /// A page is kept in memory until its signature. A server ends it after 1 MiB, or after 1000 objects.
 const MAX_PAGE_BYTES: usize = 32 << 20;
 
-/// Prints the manifest of a version.
-pub(super) fn print(client: &S3Client, bucket: &str, version: &str) -> Result<()> {
+/// Hands over each page of the manifest of a version, without the end of its last line.
+pub fn manifest_pages(
+    client: &S3Client,
+    bucket: &str,
+    version: &str,
+    each: impl Fn(&str) -> Result<()>,
+) -> Result<()> {
     let mut after = String::new();
     loop {
         let query = [
@@ -40,7 +45,7 @@ pub(super) fn print(client: &S3Client, bucket: &str, version: &str) -> Result<()
             .with_context(|| format!("listing {version} of {bucket}"))?;
         let page = String::from_utf8(page).context("the gateway answered no text")?;
         let page = page.trim_end();
-        write_exact(page)?;
+        each(page)?;
         // The signature is the last line.
         let end = page.lines().rev().nth(1).unwrap_or_default();
         match ListLine::parse(end).context(

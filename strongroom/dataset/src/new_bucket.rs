@@ -12,7 +12,7 @@ use host::question;
 pub(super) struct CreateOption {
     /// Make the bucket, with the label of your key, if that key sees none of this name [default: a terminal asks]
     #[arg(long)]
-    create: bool,
+    pub(super) create: bool,
 }
 
 impl CreateOption {

@@ -1,12 +1,11 @@
-//! What a command prints, for the console, which runs it on a thread of its own process.
+//! Progress and notes of work that the console does on a thread of its own. Its user does not look at the terminal.
+//!
+//! Results never pass here: commands return them.
 
 use std::cell::RefCell;
-use std::io;
 
 #[derive(Clone, Copy)]
 pub enum Output<'a> {
-    /// For standard output, without the end of its last line.
-    Answer(&'a str),
     /// For standard error.
     Note(&'a str),
     Progress {
@@ -15,14 +14,13 @@ pub enum Output<'a> {
     },
 }
 
-/// An error for an answer ends the command.
-pub type Sink = Box<dyn FnMut(Output<'_>) -> io::Result<()> + Send>;
+type Sink = Box<dyn FnMut(Output<'_>)>;
 
 thread_local!(static SINK: RefCell<Option<Sink>> = const { RefCell::new(None) });
 
-/// What this thread prints meanwhile goes to the sink. Threads that it starts print as usual.
-pub fn captured<T>(sink: Sink, work: impl FnOnce() -> T) -> T {
-    SINK.set(Some(sink));
+/// The notes of this thread go to the sink meanwhile. Threads that it starts print as usual.
+pub fn captured<T>(sink: impl FnMut(Output<'_>) + 'static, work: impl FnOnce() -> T) -> T {
+    SINK.set(Some(Box::new(sink)));
     let done = work();
     SINK.set(None);
     done
@@ -33,7 +31,7 @@ pub(crate) fn is_captured() -> bool {
 }
 
 /// `None`: nobody captures it.
-pub fn offer(output: Output<'_>) -> Option<io::Result<()>> {
+pub fn offer(output: Output<'_>) -> Option<()> {
     let taken = SINK.try_with(|sink| sink.borrow_mut().as_mut().map(|sink| sink(output)));
     taken.ok().flatten()
 }

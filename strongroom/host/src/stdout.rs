@@ -1,6 +1,5 @@
 //! Standard output: the answers of commands, and the endpoints of a server that has started.
 
-use crate::capture::{Output, offer};
 use crate::terminal::printable_lines;
 use anyhow::Result;
 use std::io::{ErrorKind, IsTerminal, Write};
@@ -20,9 +19,6 @@ pub fn write_data(text: &str) -> Result<()> {
 
 /// Prints JSON or a signed text as it is, and ends its line. A reader that has closed the pipe is not an error.
 pub fn write_exact(text: &str) -> Result<()> {
-    if let Some(taken) = offer(Output::Answer(text)) {
-        return Ok(taken?);
-    }
     match writeln!(std::io::stdout(), "{text}") {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),
         _ => Ok(()),

@@ -50,6 +50,9 @@ pub struct Cluster {
     /// Print the answer as JSON
     #[arg(long, global = true)]
     pub json: bool,
+    /// Each call also asks for the names of the servers. They may change while the console runs.
+    #[arg(skip)]
+    pub refreshes_names: bool,
 }
 
 impl Cluster {
@@ -143,8 +146,9 @@ impl Cluster {
             let resolver: Arc<dyn AddressResolver> = Arc::new(book.clone());
             let router = MetadataRouter::start(caller, cluster, &ids, &resolver)?;
             let servers = RemoteServices(router.with_overtime(BUSY_LEADER_OVERTIME));
+            let names = server_names::learn(&servers, self.refreshes_names);
             tokio::select! {
-                (answer, ()) = join(ask(&servers), server_names::learn(&servers)) => answer,
+                (answer, ()) = join(ask(&servers), names) => answer,
                 never = discover_late(listed, &servers.0, &book) => match never {},
             }
         })

@@ -1,7 +1,7 @@
 //! The names of servers, for commands that show or take a server.
 //!
-//! A process runs one command on one cluster, so it has one list of names. A command that shows servers gets the list
-//! beside its first call to the metadata servers. Without the list, servers are shown as ids.
+//! A process works on one cluster, so it has one list of names. A command that shows servers gets the list beside its
+//! first call to the metadata servers, and the console beside each call. Without the list, servers are shown as ids.
 
 use super::cluster::Cluster;
 use anyhow::{Context, Result};
@@ -11,8 +11,8 @@ use messages::admin::ServerRole;
 use std::convert::Infallible;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use types::NodeId;
 use types::server_names::{NamedServer, ServerNames, shell_word};
@@ -21,34 +21,37 @@ use types::server_names::{NamedServer, ServerNames, shell_word};
 const NAMES_TIMEOUT: Duration = Duration::from_secs(2);
 
 static IS_WANTED: AtomicBool = AtomicBool::new(false);
-static KNOWN: OnceLock<ServerNames> = OnceLock::new();
+static KNOWN: Mutex<Option<Arc<ServerNames>>> = Mutex::new(None);
 
 /// Says that this command shows servers.
 pub fn want_server_names() {
     IS_WANTED.store(true, Ordering::Relaxed);
 }
 
-/// Asks for the names, once, if this command shows servers.
-pub(super) async fn learn(servers: &RemoteMetadata) {
-    if IS_WANTED.swap(false, Ordering::Relaxed)
-        && KNOWN.get().is_none()
+/// Asks for the names: once if this command shows servers, and always if `refreshes`.
+pub(super) async fn learn(servers: &RemoteMetadata, refreshes: bool) {
+    let is_first = IS_WANTED.swap(false, Ordering::Relaxed) && known().is_empty();
+    if (is_first || refreshes)
         && let Ok(Ok(names)) = tokio::time::timeout(NAMES_TIMEOUT, servers.server_names()).await
     {
-        remember(&names);
+        *lock_known() = Some(Arc::new(names));
     }
 }
 
 /// Takes the names that a server has sent, unless there are some already.
 pub(super) fn remember(names: &ServerNames) {
-    if !names.is_empty() {
-        KNOWN.get_or_init(|| names.clone());
+    if known().is_empty() {
+        *lock_known() = Some(Arc::new(names.clone()));
     }
 }
 
 /// The names, as far as they are known.
-pub fn known() -> &'static ServerNames {
-    static NONE: ServerNames = ServerNames(Vec::new());
-    KNOWN.get().unwrap_or(&NONE)
+pub fn known() -> Arc<ServerNames> {
+    lock_known().clone().unwrap_or_default()
+}
+
+fn lock_known() -> MutexGuard<'static, Option<Arc<ServerNames>>> {
+    KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A server in a column of servers: its name, or else its number.

@@ -54,8 +54,28 @@ pub fn write_json(value: &impl Serialize) -> Result<()> {
 /// The same for a value with labels. A label of which something has a name gets `label_name`, too:
 /// `"label_text":"level 2","label_name":"SECRET"`.
 pub fn write_json_with_names(value: &impl Serialize, names: &LabelCatalogue) -> Result<()> {
-    let value = serde_json::to_value(value)?;
-    write_exact(&with_text_fields(value, names).to_string())
+    write_exact(&to_json(value, names)?)
+}
+
+/// What `--json` prints, and what the console sends to a page.
+pub fn to_json(value: &impl Serialize, names: &LabelCatalogue) -> Result<String> {
+    Ok(with_text_fields(serde_json::to_value(value)?, names).to_string())
+}
+
+/// A report that has labels, with their names.
+pub struct Labelled<T> {
+    pub report: T,
+    pub names: LabelCatalogue,
+}
+
+impl<T: Serialize> Labelled<T> {
+    pub fn to_json(&self) -> Result<String> {
+        to_json(&self.report, &self.names)
+    }
+
+    pub fn write_json(&self) -> Result<()> {
+        write_exact(&self.to_json()?)
+    }
 }
 
 /// Prints what was done: a sentence for people, or `{"WHAT":"NAME"}` for programs.

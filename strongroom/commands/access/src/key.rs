@@ -8,7 +8,7 @@ use cli::client::cluster::Cluster;
 use cli::client::label_names::{LabelArg, names_at};
 use cli::client::server_names::{Among, ServerArg};
 use cli::output::display;
-use cli::output::json_text::{write_done, write_json, write_json_with_names};
+use cli::output::json_text::{Labelled, write_done, write_json, write_json_with_names};
 use client::RemoteMetadata;
 use gateway::IssuedKey;
 use host::accounts::to_ini;
@@ -132,12 +132,9 @@ async fn act(
         Action::Ls { user, .. } => {
             let keys = match learnt_by {
                 Some(gateway) => keys_learnt_by(servers, gateway).await?,
-                None => servers
-                    .keys(user, None)
-                    .await
-                    .context("listing the access keys")?,
+                None => keys_of(servers, user).await?,
             };
-            list(json, names, keys)
+            show_all(json, names, keys)
         }
         Action::Rotate {
             id: Some(id),
@@ -182,7 +179,18 @@ fn print_key(json: bool, names: &LabelCatalogue, made: &IssuedKey) -> Result<()>
     Ok(())
 }
 
-fn list(json: bool, names: &LabelCatalogue, keys: Vec<AccessKeyInfo>) -> Result<()> {
+pub async fn list(servers: &RemoteMetadata) -> Result<Labelled<Vec<AccessKeyInfo>>> {
+    let names = names_at(servers).await?;
+    let report = keys_of(servers, None).await?;
+    Ok(Labelled { report, names })
+}
+
+async fn keys_of(servers: &RemoteMetadata, user: Option<String>) -> Result<Vec<AccessKeyInfo>> {
+    let keys = servers.keys(user, None).await;
+    keys.context("listing the access keys")
+}
+
+fn show_all(json: bool, names: &LabelCatalogue, keys: Vec<AccessKeyInfo>) -> Result<()> {
     if json {
         return write_json_with_names(&keys, names);
     }

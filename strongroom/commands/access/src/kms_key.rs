@@ -5,12 +5,14 @@ use clap::Subcommand;
 use cli::client::cluster::Cluster;
 use cli::client::label_names::{LabelArg, names_at};
 use cli::output::display;
-use cli::output::json_text::{write_done, write_json, write_json_with_names};
+use cli::output::json_text::{Labelled, write_done, write_json};
 use client::RemoteMetadata;
 use host::accounts::DEFAULT_TENANT;
 use host::stdout::write_line;
 use messages::AccountService;
-use messages::named_keys::{NamedKeyChange, NamedKeyState, NewNamedKey, WAITING_DAYS};
+use messages::named_keys::{
+    NamedKeyChange, NamedKeyInfo, NamedKeyState, NewNamedKey, WAITING_DAYS,
+};
 use serde_json::json;
 use types::encryption::{MAX_KEY_NAME, is_key_name};
 use types::{BucketName, ObjectKey};
@@ -86,7 +88,7 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
             let text = format!("added the key {name}");
             write_done(json, "added", &name, &text)
         }
-        Action::Ls => list(servers, json).await.context("listing the keys"),
+        Action::Ls => show_all(json, list(servers).await?),
         Action::Disable { name } => {
             change(&name, NamedKeyChange::Disable)
                 .await
@@ -125,19 +127,23 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
     }
 }
 
-async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
-    let keys = servers.named_keys().await?;
-    let names = names_at(servers).await?;
+pub async fn list(servers: &RemoteMetadata) -> Result<Labelled<Vec<NamedKeyInfo>>> {
+    let report = servers.named_keys().await.context("listing the keys")?;
+    let names = names_at(servers).await.context("listing the keys")?;
+    Ok(Labelled { report, names })
+}
+
+fn show_all(json: bool, keys: Labelled<Vec<NamedKeyInfo>>) -> Result<()> {
     if json {
-        return write_json_with_names(&keys, &names);
+        return keys.write_json();
     }
     let heading = ["NAME", "STATE", "LABEL", "SINCE"];
     let mut rows = vec![heading.map(str::to_owned).to_vec()];
-    rows.extend(keys.into_iter().map(|key| {
+    rows.extend(keys.report.into_iter().map(|key| {
         vec![
             key.name,
             state_text(key.state),
-            names.text(&key.label),
+            keys.names.text(&key.label),
             display::date(key.created),
         ]
     }));

@@ -43,7 +43,7 @@ pub fn run(options: Options) -> Result<()> {
     let Options { cluster, action } = options;
     let json = cluster.json;
     cluster.ask(async |servers: &RemoteMetadata| match action {
-        Action::Ls => list(servers, json).await.context("listing the tenants"),
+        Action::Ls => show_all(json, &list(servers).await?),
         Action::Stat { tenant } => stat(servers, json, tenant)
             .await
             .with_context(|| format!("reading {tenant}")),
@@ -57,14 +57,18 @@ pub fn run(options: Options) -> Result<()> {
     })
 }
 
-async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
-    let tenants = servers.tenant_usages(None).await?;
+pub async fn list(servers: &RemoteMetadata) -> Result<Vec<TenantUsage>> {
+    let tenants = servers.tenant_usages(None).await;
+    tenants.context("listing the tenants")
+}
+
+fn show_all(json: bool, tenants: &[TenantUsage]) -> Result<()> {
     if json {
         return write_json(&tenants.iter().map(to_json).collect::<Vec<_>>());
     }
     let heading = ["TENANT", "BUCKETS", "OBJECTS", "BYTES", "QUOTA"];
     let mut rows = vec![heading.map(str::to_owned).to_vec()];
-    for of in &tenants {
+    for of in tenants {
         let [objects, bytes] = quota::usage_text(&of.usage);
         rows.push(vec![
             of.tenant.number(),
@@ -78,7 +82,7 @@ async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
 }
 
 /// A tenant for programs.
-fn to_json(of: &TenantUsage) -> Value {
+pub fn to_json(of: &TenantUsage) -> Value {
     quota::with_usage(json!(of), &of.usage, &of.quota)
 }
 

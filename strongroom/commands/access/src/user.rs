@@ -1,6 +1,6 @@
 //! `strongroom user`: users, who own buckets.
 
-mod group;
+pub mod group;
 mod import;
 mod policy;
 
@@ -13,7 +13,7 @@ use client::RemoteMetadata;
 use host::accounts::DEFAULT_TENANT;
 use host::stdout::write_line;
 use messages::AccountService;
-use messages::accounts::is_user_name;
+use messages::accounts::{User, is_user_name};
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -66,7 +66,7 @@ pub fn run(options: Options) -> Result<()> {
         Action::Add { name } => add(servers, json, &name)
             .await
             .with_context(|| format!("adding user {name}")),
-        Action::Ls => list(servers, json).await.context("listing the users"),
+        Action::Ls => show_all(json, list(servers).await?),
         Action::Policy(action) => policy::run(servers, json, action).await,
         Action::Group(action) => group::run(servers, json, action).await,
         Action::Import { folder, dry_run } => import::run(servers, json, &folder, dry_run)
@@ -100,8 +100,11 @@ async fn add(servers: &RemoteMetadata, json: bool, name: &str) -> Result<()> {
     ))
 }
 
-async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
-    let users = servers.users(None).await?;
+pub async fn list(servers: &RemoteMetadata) -> Result<Vec<User>> {
+    servers.users(None).await.context("listing the users")
+}
+
+fn show_all(json: bool, users: Vec<User>) -> Result<()> {
     if json {
         return write_json(&users);
     }

@@ -8,10 +8,10 @@ use cli::client::buckets::{all_buckets, buckets_named, find_bucket};
 use cli::client::cluster::Cluster;
 use cli::client::label_names::{LabelArg, names_at};
 use cli::output::display;
-use cli::output::json_text::{write_done, write_json, write_json_with_names};
+use cli::output::json_text::{to_json, write_done, write_json};
 use client::RemoteMetadata;
 use host::duration::{exact_duration, parse_duration};
-use host::stdout::write_line;
+use host::stdout::{write_exact, write_line};
 use messages::Sites;
 use messages::accounts::Selection;
 use messages::metadata::{Bucket, BucketTransfers, Dataset};
@@ -22,7 +22,7 @@ use messages::usage::{
 use messages::{AccountService, AdminService, MetadataService, Recodings, UsageService};
 use serde_json::{Value, json};
 use types::profile::{Cut, DiskClass};
-use types::{BucketId, BucketName};
+use types::{BucketId, BucketName, LabelCatalogue};
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -127,10 +127,8 @@ pub fn run(options: Options) -> Result<()> {
 
 async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()> {
     match action {
-        Action::Ls => list(servers, json).await.context("listing the buckets"),
-        Action::Stat { name } => stat(servers, json, &name)
-            .await
-            .with_context(|| format!("reading bucket {name}")),
+        Action::Ls => show_all(json, &list(servers).await?),
+        Action::Stat { name } => show_details(json, &stat(servers, &name).await?),
         Action::Quota { name, id, change } => {
             let bucket = QuotaHolder::Bucket(find_bucket(servers, &name, id).await?.bucket.id);
             let quota = servers.set_quota(bucket, change.to_change()).await;
@@ -200,14 +198,66 @@ async fn act(servers: &RemoteMetadata, json: bool, action: Action) -> Result<()>
     }
 }
 
-async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
-    let buckets = servers.bucket_usages(None).await?;
-    let (owners, names) = (
-        OwnerNames::ask(servers, &buckets).await?,
-        names_at(servers).await?,
-    );
+/// Buckets with their usage.
+pub struct BucketReport {
+    buckets: Vec<BucketUsage>,
+    /// For each bucket. Empty in a list of all buckets.
+    details: Vec<BucketDetails>,
+    owners: OwnerNames,
+    names: LabelCatalogue,
+}
+
+struct BucketDetails {
+    versions: Vec<Dataset>,
+    transfers: BucketTransfers,
+    space: BucketSpace,
+}
+
+impl BucketReport {
+    async fn of(servers: &RemoteMetadata, buckets: Vec<BucketUsage>) -> Result<Self> {
+        Ok(Self {
+            owners: OwnerNames::ask(servers, &buckets).await?,
+            names: names_at(servers).await?,
+            details: Vec::new(),
+            buckets,
+        })
+    }
+
+    pub fn to_json(&self) -> Result<String> {
+        let mut values = self.owners.to_json(&self.buckets);
+        for (value, details) in values.iter_mut().zip(&self.details) {
+            value["datasets"] = details.versions.iter().map(version_json).collect();
+            value["transfers"] = transfers_json(&details.transfers);
+            value["space"] = json!(details.space);
+        }
+        to_json(&values, &self.names)
+    }
+}
+
+pub async fn list(servers: &RemoteMetadata) -> Result<BucketReport> {
+    let listed = async { BucketReport::of(servers, servers.bucket_usages(None).await?).await };
+    listed.await.context("listing the buckets")
+}
+
+/// All buckets of this name, in detail.
+pub async fn stat(servers: &RemoteMetadata, name: &BucketName) -> Result<BucketReport> {
+    let read = async {
+        let mut report = BucketReport::of(servers, buckets_named(servers, name).await?).await?;
+        for of in &report.buckets {
+            report.details.push(BucketDetails {
+                versions: servers.datasets(of.bucket.id).await?,
+                transfers: servers.bucket_transfers(of.bucket.id).await?,
+                space: servers.bucket_space(of.bucket.id).await?,
+            });
+        }
+        anyhow::Ok(report)
+    };
+    read.await.with_context(|| format!("reading bucket {name}"))
+}
+
+fn show_all(json: bool, report: &BucketReport) -> Result<()> {
     if json {
-        return write_json_with_names(&owners.to_json(&buckets), &names);
+        return write_exact(&report.to_json()?);
     }
     let heading = [
         "BUCKET", "TENANT", "LABEL", "OBJECTS", "BYTES", "QUOTA", "CREATED", "OWNER", "ID",
@@ -218,50 +268,41 @@ async fn list(servers: &RemoteMetadata, json: bool) -> Result<()> {
         usage,
         quota,
         ..
-    } in &buckets
+    } in &report.buckets
     {
         let [objects, bytes] = quota::usage_text(usage);
         rows.push(vec![
             bucket.name.to_string(),
             bucket.tenant.number(),
-            names.text(&bucket.label),
+            report.names.text(&bucket.label),
             objects,
             bytes,
             quota::quota_text(quota),
             display::date(bucket.created),
-            owners.name(bucket).to_owned(),
+            report.owners.name(bucket).to_owned(),
             bucket.id.number(),
         ]);
     }
     write_line(&display::table(&rows))?;
-    let closed = buckets.iter().filter(|of| of.bucket.owner_only);
+    let closed = report.buckets.iter().filter(|of| of.bucket.owner_only);
     closed
         .map(|of| bucket_release::notice(&of.bucket))
         .try_for_each(|line| write_line(&line))
 }
 
-async fn stat(servers: &RemoteMetadata, json: bool, name: &BucketName) -> Result<()> {
-    let buckets = buckets_named(servers, name).await?;
-    let (owners, names) = (
-        OwnerNames::ask(servers, &buckets).await?,
-        names_at(servers).await?,
-    );
-    let (mut values, mut tables) = (owners.to_json(&buckets), Vec::new());
-    for (value, of) in values.iter_mut().zip(&buckets) {
-        let versions = servers.datasets(of.bucket.id).await?;
-        value["datasets"] = versions.iter().map(version_json).collect();
-        value["transfers"] = transfers_json(&servers.bucket_transfers(of.bucket.id).await?);
-        let space = servers.bucket_space(of.bucket.id).await?;
-        value["space"] = json!(space);
-        let label = names.text(&of.bucket.label);
-        let mut lines = vec![table(of, owners.name(&of.bucket), &label, space)];
-        lines.extend(versions.iter().map(version_text));
+fn show_details(json: bool, report: &BucketReport) -> Result<()> {
+    if json {
+        return write_exact(&report.to_json()?);
+    }
+    let mut tables = Vec::new();
+    for (of, details) in report.buckets.iter().zip(&report.details) {
+        let owner = report.owners.name(&of.bucket);
+        let label = report.names.text(&of.bucket.label);
+        let mut lines = vec![table(of, owner, &label, details.space)];
+        lines.extend(details.versions.iter().map(version_text));
         tables.push(lines.join("\n"));
     }
-    match json {
-        true => write_json_with_names(&values, &names),
-        false => write_line(&tables.join("\n\n")),
-    }
+    write_line(&tables.join("\n\n"))
 }
 
 fn version_json(version: &Dataset) -> Value {

@@ -5,7 +5,7 @@ pub mod list_file;
 mod list_text;
 pub mod order;
 mod plans;
-mod receipt;
+pub mod receipt;
 mod receipt_names;
 pub mod records;
 pub mod requests;
@@ -29,7 +29,7 @@ use std::path::PathBuf;
 use targets::Selection;
 use types::NodeId;
 
-pub use targets::begin_command;
+pub use targets::{ObjectArg, begin_command};
 
 const NO_RESTORE: &str = "afterwards no restore brings back anything that was deleted before the destruction \
     began, whatever reclaim_after_seconds says: earlier backups do not open with the new keys";

@@ -171,13 +171,7 @@ pub fn run(options: Options) -> Result<()> {
         }
         Some(Action::Audit { cluster }) => audit(&cluster),
         Some(Action::Time(options)) => downtime::run(options),
-        Some(Action::Level { cluster }) => {
-            let levels = cluster.ask(async |servers: &RemoteMetadata| {
-                let levels = servers.levels().await;
-                levels.context("asking for the feature level")
-            })?;
-            show_levels(&cluster, &levels)
-        }
+        Some(Action::Level { cluster }) => show_levels(&cluster, &cluster.ask(levels)?),
         Some(Action::Raise { level, cluster }) => {
             let levels = cluster.ask(async |servers: &RemoteMetadata| {
                 let raised = AdminService::raise_level(servers, level).await;
@@ -270,6 +264,11 @@ fn audit_row(server: &ServerAudit) -> Vec<String> {
     vec![server_cell(server.node), rows.to_owned(), examined]
 }
 
+pub async fn levels(servers: &RemoteMetadata) -> Result<FeatureLevels> {
+    let levels = servers.levels().await;
+    levels.context("asking for the feature level")
+}
+
 fn show_levels(cluster: &Cluster, levels: &FeatureLevels) -> Result<()> {
     if cluster.json {
         return write_json(levels);
@@ -290,19 +289,28 @@ fn report_change(cluster: &Cluster, node: NodeId, what: &str) -> Result<()> {
     write_line(&named(&format!("{node} {what}")))
 }
 
+pub struct MembersReport {
+    pub members: Vec<MetadataMember>,
+    /// Whether deletions are held. Only a majority can tell.
+    pub is_held: Result<bool>,
+}
+
+pub async fn members(servers: &RemoteMetadata) -> Result<MembersReport> {
+    let members = servers.members().await;
+    let members = members.context("asking for the metadata servers")?;
+    let held = match tokio::time::timeout(QUORUM_TIMEOUT, servers.held()).await {
+        Ok(held) => held.context("asking whether deletions are held"),
+        Err(_) => Err(anyhow!("no majority of the metadata servers works")),
+    };
+    let is_held = held.map(|it| it.is_some());
+    Ok(MembersReport { members, is_held })
+}
+
 fn status(cluster: &Cluster) -> Result<()> {
-    let (members, held) = cluster.ask(async |servers: &RemoteMetadata| {
-        let members = servers.members().await;
-        let members = members.context("asking for the metadata servers")?;
-        let held = match tokio::time::timeout(QUORUM_TIMEOUT, servers.held()).await {
-            Ok(held) => held.context("asking whether deletions are held"),
-            Err(_) => Err(anyhow!("no majority of the metadata servers works")),
-        };
-        Ok((members, held))
-    })?;
+    let report = cluster.ask(members)?;
     // Without a majority, the table is needed most.
-    show_members(cluster, &members)?;
-    if held?.is_some() {
+    show_members(cluster, &report.members)?;
+    if report.is_held? {
         eprintln!(
             "deletions are held since the metadata was restored; allow them with: strongroom metadata release"
         );

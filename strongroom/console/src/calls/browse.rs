@@ -1,6 +1,6 @@
 //! Buckets, their labels and versions, and pages of their objects.
 
-use super::{in_process, s3};
+use super::s3;
 use anyhow::{Context, Result};
 use axum::body::Body;
 use axum::http::Method;
@@ -8,7 +8,6 @@ use axum::response::Response;
 use cli::client::location::label_name;
 use cli::client::s3_client::refusal;
 use futures::{StreamExt, stream};
-use host::capture::Output;
 use s3_endpoint::{Listing, element};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -119,21 +118,15 @@ impl Page {
 
 /// Streams it. An error after the first page breaks the connection, so that the browser saves nothing.
 pub(super) fn manifest(bucket: &BucketName, version: String) -> Result<Response> {
-    let (pages, mut received) = tokio::sync::mpsc::channel(2);
-    let (failures, url) = (pages.clone(), format!("s3://{bucket}"));
-    let sink = move |output: Output<'_>| match output {
-        Output::Answer(page) => pages
-            .blocking_send(Ok(format!("{page}\n")))
-            .map_err(std::io::Error::other),
-        _ => Ok(()),
-    };
+    let (pages, mut received) = tokio::sync::mpsc::channel::<Result<String>>(2);
+    let (client, bucket) = (s3()?, bucket.to_string());
     std::thread::spawn(move || {
-        if let Err(error) = in_process::run(
-            dataset::run,
-            &["manifest", "--", &url, &version],
-            Box::new(sink),
-        ) {
-            drop(failures.blocking_send(Err(error)));
+        let send = |page: &str| {
+            let sent = pages.blocking_send(Ok(format!("{page}\n")));
+            sent.ok().context("the browser has stopped reading")
+        };
+        if let Err(error) = dataset::manifest_pages(client, &bucket, &version, send) {
+            drop(pages.blocking_send(Err(error)));
         }
     });
     let first = received.blocking_recv().context("there is no manifest")??;

@@ -1,13 +1,14 @@
 //! Folders of this machine, and their import. An import keeps no state, so it goes on when it is begun again.
 
-use super::{in_process, s3};
+use super::s3;
 use anyhow::{Context, Result, ensure};
 use cli::client::location::Location;
-use host::capture::Output;
+use dataset::{FolderImport, ImportEntry};
+use host::capture::{Output, captured};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::path::{self, Path};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use types::BucketName;
 
@@ -96,7 +97,7 @@ impl LastImport {
     }
 
     pub(super) fn begin(&self, delivery: Delivery) -> Result<Value> {
-        let words = delivery.words()?;
+        ensure!(!delivery.folder.is_empty(), "choose a folder");
         let mut state = self.0.lock();
         ensure!(
             !state.is_running,
@@ -107,12 +108,17 @@ impl LastImport {
             is_running: true,
             ..ImportState::default()
         };
-        let (running, ended) = (self.clone(), self.clone());
-        let sink = move |output: Output<'_>| running.0.lock().note(output);
+        let (shared, watched) = (self.clone(), self.clone());
         std::thread::spawn(move || {
-            let words = Vec::from_iter(words.iter().map(String::as_str));
-            let done = in_process::run(dataset::run, &words, Box::new(sink));
-            let mut state = ended.0.lock();
+            let each = |entry: ImportEntry| {
+                shared.0.lock().add(entry);
+                anyhow::Ok(())
+            };
+            let done = captured(
+                move |output| watched.0.lock().note(output),
+                || delivery.into_import().run(s3()?, &each),
+            );
+            let mut state = shared.0.lock();
             (state.is_running, state.failure) = (false, done.err().map(|it| format!("{it:#}")));
         });
         Ok(Value::Null)
@@ -120,46 +126,39 @@ impl LastImport {
 }
 
 impl Delivery {
-    fn words(&self) -> Result<Vec<String>> {
-        let mut words = vec!["import".to_owned(), "--json".to_owned()];
-        let options = [
-            ("checksums", &with_home(&self.checksums)),
-            ("tag", &self.tag),
-            ("card", &with_home(&self.card)),
-        ];
-        for (name, value) in options
-            .into_iter()
-            .chain(self.exclude.iter().map(|it| ("exclude", it)))
-        {
-            words.extend((!value.is_empty()).then(|| format!("--{name}={value}")));
+    fn into_import(self) -> FolderImport {
+        let file = |path: &str| (!path.is_empty()).then(|| PathBuf::from(with_home(path)));
+        let exclude = self.exclude.into_iter().filter(|it| !it.is_empty());
+        FolderImport {
+            folder: with_home(&self.folder).into(),
+            bucket: self.bucket,
+            checksums: file(&self.checksums),
+            tag: Some(self.tag).filter(|it| !it.is_empty()),
+            card: file(&self.card),
+            exclude: exclude.collect(),
+            delete: self.delete,
+            create: self.create,
         }
-        words.extend(self.delete.then(|| "--delete".to_owned()));
-        words.extend(self.create.then(|| "--create".to_owned()));
-        // So it is neither an option nor a bucket.
-        let folder = path::absolute(with_home(&self.folder)).context("choose a folder")?;
-        words.extend([
-            folder.to_string_lossy().into_owned(),
-            format!("s3://{}", self.bucket),
-        ]);
-        Ok(words)
     }
 }
 
 impl ImportState {
-    fn note(&mut self, output: Output<'_>) -> std::io::Result<()> {
+    fn add(&mut self, entry: ImportEntry) {
+        match entry {
+            ImportEntry::Finding(finding) => {
+                self.finding_count += 1;
+                self.findings.push(finding);
+                self.findings.truncate(MAX_SHOWN);
+            }
+            ImportEntry::Summary(summary) => self.summary = summary,
+        }
+    }
+
+    fn note(&mut self, output: Output<'_>) {
         match output {
             Output::Progress { done, all } => self.progress = Some((done, all)),
             Output::Note(text) => self.notes.push(text.to_owned()),
-            Output::Answer(line) => match serde_json::from_str::<Value>(line)? {
-                finding if finding.get("finding").is_some() => {
-                    self.finding_count += 1;
-                    self.findings.push(finding);
-                }
-                summary => self.summary = summary,
-            },
         }
-        self.findings.truncate(MAX_SHOWN);
         self.notes.truncate(MAX_SHOWN);
-        Ok(())
     }
 }

@@ -5,7 +5,6 @@
 
 mod browse;
 mod delivery;
-mod in_process;
 mod operator;
 mod preview;
 mod readers;
@@ -18,9 +17,10 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use cli::client::cluster::Cluster;
 use cli::client::s3_client::{S3Client, refusal};
-use in_process::DroppedFile;
 use s3_endpoint::CredentialError;
 use serde::Deserialize;
 use serde_json::json;
@@ -86,6 +86,16 @@ enum Call {
     Operator(operator::Call),
 }
 
+/// A file from the browser, in base64.
+#[derive(Deserialize)]
+struct DroppedFile(String);
+
+impl DroppedFile {
+    fn bytes(&self) -> Result<Vec<u8>> {
+        Ok(STANDARD.decode(&self.0)?)
+    }
+}
+
 struct Desk {
     /// `None`: its user is no operator.
     cluster: Option<Cluster>,
@@ -115,13 +125,19 @@ pub(super) fn s3() -> Result<&'static S3Client> {
 }
 
 async fn answer(State(desk): State<Arc<Desk>>, Json(call): Json<Call>) -> Response {
-    let (reply, answered) = tokio::sync::oneshot::channel();
-    // Ctrl-C would wait for a blocking task of the runtime.
-    std::thread::spawn(move || drop(reply.send(desk.answer(call))));
-    match answered.await.context("the console has failed").flatten() {
+    match on_own_thread(move || desk.answer(call)).await {
         Ok(response) => response,
         Err(error) => (status_of(&error), format!("{error:#}")).into_response(),
     }
+}
+
+/// Commands block, and Ctrl-C would wait for a blocking task of the runtime.
+pub(super) async fn on_own_thread(
+    work: impl FnOnce() -> Result<Response> + Send + 'static,
+) -> Result<Response> {
+    let (reply, answered) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || drop(reply.send(work())));
+    answered.await.context("the console has failed").flatten()
 }
 
 /// Pages close at 401, and at 403 for what they show.

@@ -1,12 +1,14 @@
 //! The calls that take an operator's certificate. They cross labels.
 
-use super::in_process::{DroppedFile, text};
+use super::DroppedFile;
 use anyhow::{Result, anyhow, ensure};
 use bucket_commands::destroy::order::Order;
-use bucket_commands::destroy::{self, list_file, requests};
+use bucket_commands::destroy::records::PlacesReport;
+use bucket_commands::destroy::{self, ObjectArg, list_file, requests};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use host::duration::parse_duration;
+use host::terminal::printable_lines;
 use messages::{AccountService, Destructions};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -79,8 +81,8 @@ impl Call {
                 Ok(servers.destruction_receipt(number).await?.into())
             })?,
             Self::Where { object } => {
-                let file = format!("--cluster={}", cluster.file().display());
-                text(dataset::run, &["where", &file, "--", &object])?.into()
+                let places = PlacesReport::of(cluster, &object.parse::<ObjectArg>()?)?;
+                (printable_lines(&places.to_text()) + "\n").into()
             }
         })
     }

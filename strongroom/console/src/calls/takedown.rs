@@ -2,29 +2,29 @@
 //!
 //! The saved list has every line, matched or not: operators also reach higher labels, and ask other sites.
 
-use super::in_process::{self, DroppedFile};
-use super::s3;
+use super::{DroppedFile, s3};
 use anyhow::{Context, Result};
 use axum::http::Method;
 use bucket_commands::destroy::list_file;
+use bucket_commands::destroy::receipt::{MAX_RECEIPT_BYTES, verified_text};
 use bucket_commands::resolution::Resolution;
 use futures::FutureExt;
+use host::files::{read_certificate, text_of};
+use host::terminal::printable_lines;
 use messages::resolution::{NamedBucket, Purpose, ResolveStep, ResolvedPage};
 use serde_json::{Value, json};
 use std::future::ready;
+use std::path::Path;
 use types::BucketName;
 
 /// The operators' default. A lock that ends before it keeps nothing.
 const WAITING_TIME_MS: u64 = 24 * 3_600_000;
 
 pub(super) fn verify(receipt: &DroppedFile, ca: &str) -> Result<Value> {
-    let verify = |path: &str| {
-        in_process::text(
-            bucket_commands::destroy::run,
-            &["verify", path, &format!("--ca={ca}")],
-        )
-    };
-    receipt.with_path(verify).map(Value::from)
+    let ca = read_certificate(Path::new(ca))?;
+    let text = text_of(&receipt.bytes()?[..], MAX_RECEIPT_BYTES).context("reading the file")?;
+    let claims = verified_text(&text, &ca).context("verifying the file")?;
+    Ok((printable_lines(&claims) + "\n").into())
 }
 
 pub(super) fn preview(

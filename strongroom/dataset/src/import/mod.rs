@@ -38,6 +38,7 @@ mod transfer;
 use super::Version;
 use super::checksum_list::ChecksumList;
 use super::description::{self, CardOption};
+use super::exclusions::{Exclusions, pattern};
 use super::findings::{Findings, Kind};
 use super::new_bucket::CreateOption;
 use super::pace;
@@ -45,22 +46,22 @@ use super::source::left_behind::Carried;
 use super::source::{Source, SourceOptions};
 use super::transfer::from_media::{self, MediaOptions};
 use super::workers::run_all;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use carry_over::CarryOver;
 use cli::arguments::quota;
 use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, refusal};
 use cli::output::display::{printable, size};
-use cli::output::json_text::write_json;
 use host::stdout::write_line;
 use messages::usage::LimitChange;
 use reqwest::Method;
 use round::{Import, Round};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
 use target::Target;
 use transfer::Totals;
+use types::BucketName;
 
 /// A source that changes during a round gets another one, up to this many.
 const MAX_ROUNDS: u32 = 3;
@@ -129,7 +130,62 @@ struct Tag {
     exists: bool,
 }
 
-pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result<()> {
+/// A part of the report of an import, as `--json` prints it. There may be more findings than fit into memory.
+pub enum ImportEntry {
+    Finding(Value),
+    Summary(Value),
+}
+
+/// Takes the report. `None`: it is printed for people.
+pub(super) type Receiver<'a> = Option<&'a dyn Fn(ImportEntry) -> Result<()>>;
+
+/// An import of a folder into a whole bucket. The fields are the options of the command.
+pub struct FolderImport {
+    pub folder: PathBuf,
+    pub bucket: BucketName,
+    pub checksums: Option<PathBuf>,
+    pub tag: Option<String>,
+    pub card: Option<PathBuf>,
+    pub exclude: Vec<String>,
+    pub delete: bool,
+    pub create: bool,
+}
+
+impl FolderImport {
+    pub fn run(self, client: &S3Client, each: &dyn Fn(ImportEntry) -> Result<()>) -> Result<()> {
+        let mut exclude = Vec::new();
+        for text in &self.exclude {
+            exclude.push(pattern(text).map_err(|why| anyhow!("the pattern {text:?}: {why}"))?);
+        }
+        // So it is never taken for a bucket.
+        let folder = std::path::absolute(&self.folder).context("choose a folder")?;
+        let options = Options {
+            source: folder.to_string_lossy().into_owned(),
+            target: Location {
+                bucket: self.bucket.to_string(),
+                prefix: String::new(),
+            },
+            create: CreateOption {
+                create: self.create,
+            },
+            checksums: self.checksums,
+            tag: self.tag,
+            card: CardOption { card: self.card },
+            delete: self.delete,
+            leave_behind: Vec::new(),
+            keep_empty_folders: false,
+            carry_over: false,
+            bring_back_erased: false,
+            dry_run: false,
+            bandwidth: None,
+            reading: SourceOptions::excluding(Exclusions { exclude }),
+            media: MediaOptions::default(),
+        };
+        run(client, &options, Some(each))
+    }
+}
+
+pub(super) fn run(client: &S3Client, options: &Options, receiver: Receiver<'_>) -> Result<()> {
     if let Some(media) = options.media.open(&options.source)? {
         let has_others = options.checksums.is_some()
             || options.tag.is_some()
@@ -152,7 +208,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
             (media, &options.media),
             (&options.target, &options.create),
             (pace::rate(options.bandwidth)?, options.bring_back_erased),
-            as_json,
+            receiver,
         );
     }
     let location = options.target.clone().into_folder();
@@ -258,14 +314,17 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         named = tag.name(client, &import, &round, &findings);
     }
     let problems = findings.problems();
-    findings.print(as_json)?;
+    match receiver {
+        Some(each) => findings.each_json(|it| each(ImportEntry::Finding(it)))?,
+        None => findings.print_text()?,
+    }
     print_summary(
         &import,
         &round,
         problems,
         &left_behind,
         named.as_ref().ok().and_then(Option::as_ref),
-        as_json,
+        receiver,
     )?;
     named?;
     match &tag {
@@ -279,7 +338,7 @@ pub(super) fn run(client: &S3Client, options: &Options, as_json: bool) -> Result
         }
         Some(Tag {
             text, exists: true, ..
-        }) if !as_json => write_line(&format!(
+        }) if receiver.is_none() => write_line(&format!(
             "{text} was named before, and is equal to the source{}",
             round.totals.exceptions()
         )),
@@ -481,11 +540,11 @@ fn print_summary(
     problems: u64,
     left_behind: &[String],
     named: Option<&Version>,
-    as_json: bool,
+    receiver: Receiver<'_>,
 ) -> Result<()> {
     let (totals, count) = (&round.totals, round.files + round.folders.kept);
-    if as_json {
-        return write_json(&json!({
+    if let Some(each) = receiver {
+        return each(ImportEntry::Summary(json!({
             "files": count,
             "bytes": round.bytes,
             "sent_files": totals.sent_files,
@@ -503,7 +562,7 @@ fn print_summary(
             "left_behind": left_behind,
             "named": named.map(|version| &version.name),
             "identity": named.and_then(|version| version.identity.as_ref()),
-        }));
+        })));
     }
     let files = if count == 1 { "file" } else { "files" };
     let sent = if import.is_dry { "to send" } else { "sent" };

@@ -25,7 +25,9 @@ use std::path::{Path, PathBuf};
 use types::attributes::ChecksumAlgorithm;
 use types::folded_name::fold;
 
-#[derive(clap::Args)]
+const DEFAULT_JOBS: u16 = 8;
+
+#[derive(Default, clap::Args)]
 pub(super) struct SourceOptions {
     /// Read what symbolic links in a folder point to
     #[arg(long)]
@@ -48,8 +50,18 @@ pub(super) struct SourceOptions {
     #[arg(long, value_name = "FILE", requires = "source_profile")]
     source_ca: Option<PathBuf>,
     /// How many files, or batches of small files, to work on at a time
-    #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_JOBS, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(super) jobs: u16,
+}
+
+impl SourceOptions {
+    pub(super) fn excluding(exclusions: Exclusions) -> Self {
+        Self {
+            exclusions,
+            jobs: DEFAULT_JOBS,
+            ..Self::default()
+        }
+    }
 }
 
 pub(super) struct Source {

@@ -2,6 +2,7 @@
 
 use super::letters::{self, Mailbox};
 use super::sides::{self, Arrival, Consent, Incoming};
+use crate::import::{ImportEntry, Receiver};
 use crate::new_bucket::CreateOption;
 use crate::workers::with_progress;
 use anyhow::Context;
@@ -22,7 +23,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use types::ClusterId;
 
-#[derive(clap::Args)]
+#[derive(Default, clap::Args)]
 pub(crate) struct MediaOptions {
     /// A further medium of the same transfer; may be repeated
     #[arg(long, value_name = "MEDIUM")]
@@ -67,7 +68,7 @@ pub(crate) fn import(
     (mut media, options): (Media, &MediaOptions),
     (target, create): (&Location, &CreateOption),
     (rate, brings_back): (Option<u64>, bool),
-    as_json: bool,
+    receiver: Receiver<'_>,
 ) -> Result<()> {
     let (bucket, pace, header) = (
         target.whole_bucket()?,
@@ -112,7 +113,7 @@ pub(crate) fn import(
             &media,
             options.spool.as_deref(),
             arrival.pack.unwrap_or(0),
-            as_json,
+            receiver,
         )?);
     };
     let path = options
@@ -162,10 +163,10 @@ pub(crate) fn import(
             "strongroom: {name} is older than what {bucket} shows, so {bucket} stays as it is. Read the version under its own name"
         );
     }
-    if as_json {
-        return write_json(
-            &json!({ "older": older, "named": name, "site": site, "number": number, "receipt": path, "erasures": erasures }),
-        );
+    if let Some(each) = receiver {
+        return each(ImportEntry::Summary(
+            json!({ "older": older, "named": name, "site": site, "number": number, "receipt": path, "erasures": erasures }),
+        ));
     }
     write_line(&format!(
         "transfer {number} from {site} is complete: the version is the read-only bucket {name}\nthe receipt for the sender is {}",
@@ -255,7 +256,7 @@ fn incomplete(
     media: &Media,
     spool: Option<&Path>,
     next: u64,
-    as_json: bool,
+    receiver: Receiver<'_>,
 ) -> Result<anyhow::Error> {
     let early: Vec<&Group> = media
         .groups
@@ -275,8 +276,9 @@ fn incomplete(
         }
     }
     let missing = Packs::beginning_with(next).without(early.iter().copied());
-    if as_json {
-        write_json(&json!({ "named": null, "missing_packs": missing.to_string() }))?;
+    if let Some(each) = receiver {
+        let summary = json!({ "named": null, "missing_packs": missing.to_string() });
+        each(ImportEntry::Summary(summary))?;
     }
     let advice = match early.is_empty() || spool.is_some() {
         true => "",

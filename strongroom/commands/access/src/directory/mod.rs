@@ -22,12 +22,12 @@ use check::{Asker, Check};
 use cli::client::cluster::Cluster;
 use cli::client::label_names::names_at;
 use cli::output::display::{date, table};
-use cli::output::json_text::{write_done, write_json, write_json_with_names};
+use cli::output::json_text::{to_json, write_done, write_json, write_json_with_names};
 use client::RemoteMetadata;
 use description::{approved_json, described, role_advice, seconds_text, with_roles};
 use host::duration::readable_duration;
 use host::process_end::Exit;
-use host::stdout::write_line;
+use host::stdout::{write_exact, write_line};
 use messages::approvals::ApprovalSubject;
 use messages::directories::ApprovedDirectory;
 use messages::{Approvals, Directories};
@@ -96,11 +96,7 @@ pub fn run(options: Options) -> Result<Exit> {
     let Options { cluster, action } = options;
     let json = cluster.json;
     cluster.ask(async |servers: &RemoteMetadata| {
-        let known = Known {
-            directories: (servers.approved_directories().await)
-                .context("asking for the directories")?,
-            names: names_at(servers).await?,
-        };
+        let known = Known::ask(servers).await?;
         let done = match action {
             Action::Add {
                 file,
@@ -136,12 +132,26 @@ pub fn run(options: Options) -> Result<Exit> {
 }
 
 /// What the cluster has now.
-struct Known {
+pub struct Known {
     directories: Vec<ApprovedDirectory>,
     names: LabelCatalogue,
 }
 
 impl Known {
+    pub async fn ask(servers: &RemoteMetadata) -> Result<Self> {
+        let directories = servers.approved_directories().await;
+        Ok(Self {
+            directories: directories.context("asking for the directories")?,
+            names: names_at(servers).await?,
+        })
+    }
+
+    pub fn to_json(&self) -> Result<String> {
+        let Self { directories, names } = self;
+        let all = directories.iter().map(|it| approved_json(it, names));
+        to_json(&Vec::from_iter(all), names)
+    }
+
     fn find(&self, name: &str) -> Result<&ApprovedDirectory> {
         let found = self.directories.iter().find(|it| it.directory.name == name);
         found.with_context(|| {
@@ -168,11 +178,11 @@ async fn waiting_requests(servers: &RemoteMetadata) -> Result<Vec<String>> {
     Ok(lines.collect())
 }
 
-fn list(Known { directories, names }: &Known, waiting: Vec<String>, json: bool) -> Result<()> {
+fn list(known: &Known, waiting: Vec<String>, json: bool) -> Result<()> {
     if json {
-        let all = directories.iter().map(|it| approved_json(it, names));
-        return write_json_with_names(&Vec::from_iter(all), names);
+        return write_exact(&known.to_json()?);
     }
+    let Known { directories, names } = known;
     let mut parts = vec![match (directories.is_empty(), waiting.is_empty()) {
         (true, true) => {
             "there are no directories; add one: strongroom directory add FILE".to_owned()

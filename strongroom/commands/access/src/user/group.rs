@@ -64,10 +64,7 @@ pub(crate) async fn run(servers: &RemoteMetadata, json: bool, action: Action) ->
             );
             write_done(json, "added", &name, &next)
         }
-        Action::Ls => list(
-            json,
-            servers.groups(None).await.context("listing the groups")?,
-        ),
+        Action::Ls => show_all(json, list(servers).await?),
         Action::Rm { name } => {
             let remove = PolicyChange::RemoveGroup { name: name.clone() };
             servers
@@ -94,7 +91,11 @@ pub(crate) async fn run(servers: &RemoteMetadata, json: bool, action: Action) ->
     }
 }
 
-fn list(json: bool, groups: Vec<UserGroup>) -> Result<()> {
+pub async fn list(servers: &RemoteMetadata) -> Result<Vec<UserGroup>> {
+    servers.groups(None).await.context("listing the groups")
+}
+
+fn show_all(json: bool, groups: Vec<UserGroup>) -> Result<()> {
     if json {
         return write_json(&groups);
     }

@@ -19,7 +19,7 @@ use serde_json::json;
 use std::path::Path;
 
 /// That of the longest list, saved as UTF-16.
-const MAX_RECEIPT_BYTES: u64 = 128 << 20;
+pub const MAX_RECEIPT_BYTES: u64 = 128 << 20;
 
 pub(super) fn verify(path: &Path, ca: &Path, as_json: bool) -> Result<()> {
     let ca = host::files::read_certificate(ca)?;
@@ -37,6 +37,12 @@ pub(super) fn verify(path: &Path, ca: &Path, as_json: bool) -> Result<()> {
         }
         false => write_line(&told(&receipt, &signer)),
     }
+}
+
+/// Verifies a receipt, and returns what it claims, for people.
+pub fn verified_text(text: &str, ca: &CertificateDer<'_>) -> Result<String> {
+    let (receipt, signer) = read(text, ca)?;
+    Ok(told(&receipt, &signer))
 }
 
 fn read(text: &str, ca: &CertificateDer<'_>) -> Result<(DestructionReceipt, Identity)> {

@@ -182,34 +182,43 @@ fn rows_of(cluster: &Cluster, object: &ObjectArg) -> Result<Vec<Row>> {
 }
 
 pub fn locate(options: &WhereOptions) -> Result<()> {
-    let (cluster, mut rows) = (&options.cluster, Vec::new());
-    let forms = unicode_forms(options.object.key.as_str()).into_iter();
-    for key in forms.filter_map(|form| ObjectKey::try_from(form).ok()) {
-        let bucket = options.object.bucket.clone();
-        let mut found = rows_of(cluster, &ObjectArg { bucket, key })?;
-        let known: std::collections::HashSet<&Row> = rows.iter().collect();
-        found.retain(|row| !known.contains(row));
-        rows.extend(found);
+    let report = PlacesReport::of(&options.cluster, &options.object)?;
+    if !options.cluster.json {
+        return write_line(&report.to_text());
     }
-    if cluster.json {
-        let places = rows.iter().map(|(kind, place, key, note)| json!({ "kind": kind, "place": place, "key": key, "note": note }));
-        return write_json(
-            &json!({ "places": places.collect::<Vec<_>>(), "unknown_copies": UNKNOWN_COPIES }),
-        );
+    let places = report.0.iter().map(|(kind, place, key, note)| json!({ "kind": kind, "place": place, "key": key, "note": note }));
+    write_json(&json!({ "places": places.collect::<Vec<_>>(), "unknown_copies": UNKNOWN_COPIES }))
+}
+
+/// The places that have an object.
+pub struct PlacesReport(Vec<Row>);
+
+impl PlacesReport {
+    pub fn of(cluster: &Cluster, object: &ObjectArg) -> Result<Self> {
+        let mut rows = Vec::new();
+        let forms = unicode_forms(object.key.as_str()).into_iter();
+        for key in forms.filter_map(|form| ObjectKey::try_from(form).ok()) {
+            let bucket = object.bucket.clone();
+            let mut found = rows_of(cluster, &ObjectArg { bucket, key })?;
+            let known: std::collections::HashSet<&Row> = rows.iter().collect();
+            found.retain(|row| !known.contains(row));
+            rows.extend(found);
+        }
+        Ok(Self(rows))
     }
-    let mut shown = vec![["KIND", "WHERE", "KEY", ""].map(str::to_owned).to_vec()];
-    shown.extend(
-        rows.into_iter()
-            .map(|(kind, place, key, note)| vec![kind.to_owned(), place, printable(&key), note]),
-    );
-    let found = if shown.len() > 1 {
-        table(&shown)
-    } else {
-        "no bucket, version or export has it".to_owned()
-    };
-    write_line(&format!(
-        "{found}\n\ncopies that cannot be known: {UNKNOWN_COPIES}"
-    ))
+
+    pub fn to_text(&self) -> String {
+        let mut shown = vec![["KIND", "WHERE", "KEY", ""].map(str::to_owned).to_vec()];
+        for (kind, place, key, note) in self.0.iter().cloned() {
+            shown.push(vec![kind.to_owned(), place, printable(&key), note]);
+        }
+        let found = if shown.len() > 1 {
+            table(&shown)
+        } else {
+            "no bucket, version or export has it".to_owned()
+        };
+        format!("{found}\n\ncopies that cannot be known: {UNKNOWN_COPIES}")
+    }
 }
 
 /// When it was written, how long it is, and where it is.

@@ -67,7 +67,7 @@ pub(super) struct BucketArg {
 
 /// `corpus/train/1.tar`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct ObjectArg {
+pub struct ObjectArg {
     pub(super) bucket: BucketArg,
     pub(super) key: ObjectKey,
 }

@@ -152,11 +152,17 @@ fn adopt(cluster: &Cluster, disk: DiskId, server: NodeId) -> Result<()> {
     done(cluster, disk, next)
 }
 
-fn drain(cluster: &Cluster, disk: DiskId, drain: bool) -> Result<()> {
+/// Starts a drain, or stops it.
+pub fn set_draining(cluster: &Cluster, disk: DiskId, drain: bool) -> Result<()> {
     cluster.ask(async |servers: &RemoteMetadata| {
         let drained = servers.drain_disk(disk, drain).await;
         drained.with_context(|| format!("draining {disk}"))
     })?;
+    Ok(())
+}
+
+fn drain(cluster: &Cluster, disk: DiskId, drain: bool) -> Result<()> {
+    set_draining(cluster, disk, drain)?;
     let next = match drain {
         true => {
             "its slots are moving to other disks; `strongroom rebalance status` shows how many are left"

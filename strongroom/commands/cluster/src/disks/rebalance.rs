@@ -10,6 +10,7 @@ use cluster_status::healing::progress_text;
 use host::stdout::write_line;
 use messages::AdminService;
 use messages::admin::{DiskSlots, SlotDistribution, SlotMoveBlocker};
+use messages::healing::Progress;
 use types::wording::plural;
 
 #[derive(clap::Args)]
@@ -36,26 +37,43 @@ pub fn run(options: Options) -> Result<()> {
         Action::Stop => Some(false),
         Action::Status => None,
     };
-    let (slots, moves) = options.cluster.ask(async |servers: &RemoteMetadata| {
+    let report = options.cluster.ask(async |servers: &RemoteMetadata| {
         if let Some(on) = on {
             let asked = servers.balance(on).await;
             asked.context("changing the balancing")?;
         }
-        let slots = AdminService::slots(servers).await;
-        let slots = slots.context("asking for the slots of the disks")?;
-        let status = servers.healing_status().await;
-        Ok((slots, status.context("asking for the progress")?.moves))
+        status(servers).await
     })?;
     if options.cluster.json {
-        let mut shown = serde_json::json!(slots);
-        shown["progress"] = serde_json::json!(moves);
-        return write_json(&shown);
+        return write_json(&report.to_json());
     }
+    let RebalanceReport { slots, moves } = report;
     write_line(&slots_text(&slots))?;
     match moves.left {
         0 => Ok(()),
         _ => write_line(&format!("left: {}", progress_text(moves, "slot"))),
     }
+}
+
+pub struct RebalanceReport {
+    slots: SlotDistribution,
+    moves: Progress,
+}
+
+impl RebalanceReport {
+    pub fn to_json(&self) -> serde_json::Value {
+        let mut shown = serde_json::json!(self.slots);
+        shown["progress"] = serde_json::json!(self.moves);
+        shown
+    }
+}
+
+pub async fn status(servers: &RemoteMetadata) -> Result<RebalanceReport> {
+    let slots = AdminService::slots(servers).await;
+    let slots = slots.context("asking for the slots of the disks")?;
+    let status = servers.healing_status().await;
+    let moves = status.context("asking for the progress")?.moves;
+    Ok(RebalanceReport { slots, moves })
 }
 
 fn slots_text(slots: &SlotDistribution) -> String {

@@ -57,7 +57,7 @@ pub fn run(options: Options) -> Result<()> {
     }
 }
 
-fn begin(servers: &DiskServers, disk: Option<DiskId>) -> Result<()> {
+pub fn begin(servers: &DiskServers, disk: Option<DiskId>) -> Result<()> {
     let is_meant = |member: &Member| disk.is_none_or(|disk| member.disks.contains(&disk));
     let mut has_begun = false;
     for (server, member) in &servers.answering {
@@ -76,7 +76,7 @@ fn begin(servers: &DiskServers, disk: Option<DiskId>) -> Result<()> {
     }
 }
 
-fn scrub_report(servers: &DiskServers) -> Result<ScrubReport> {
+pub fn scrub_report(servers: &DiskServers) -> Result<ScrubReport> {
     let silent = |member: &Member| UnresponsiveNode {
         node: member.node,
         disks: member.disks.clone(),

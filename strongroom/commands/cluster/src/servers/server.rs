@@ -7,7 +7,7 @@ use cli::client::cluster::{Cluster, is_role_refused};
 use cli::client::label_names::names_at;
 use cli::client::server_names::{Among, ServerArg, known, named};
 use cli::output::display::{date, key_scope, table};
-use cli::output::json_text::{write_done, write_json, write_json_with_names};
+use cli::output::json_text::{Labelled, write_done, write_json};
 use client::RemoteMetadata;
 use host::process_end::Exit;
 use host::stdout::write_line;
@@ -82,24 +82,16 @@ pub fn run(options: Options) -> Result<Exit> {
     let done = match options.action {
         Action::MayStop(servers) => return may_stop::run(cluster, &servers),
         Action::Ls => {
-            let (servers, names) = cluster.ask(async |servers: &RemoteMetadata| {
-                let all = AdminService::servers(servers).await;
-                let all = all.context("asking for the servers")?;
-                match names_at(servers).await {
-                    // A monitor sees the numbers of labels.
-                    Err(error) if is_role_refused(&error) => Ok((all, LabelCatalogue::default())),
-                    names => Ok((all, names?)),
-                }
-            })?;
+            let servers = cluster.ask(list)?;
             if cluster.json {
-                return write_json_with_names(&servers, &names).map(|()| Exit::Done);
+                return servers.write_json().map(|()| Exit::Done);
             }
             let heading = [
                 "server", "name", "role", "rack", "keys", "address", "since", "",
             ]
             .map(str::to_owned);
             let mut rows = vec![heading.to_vec()];
-            rows.extend(servers.iter().map(|server| row(server, &names)));
+            rows.extend(servers.report.iter().map(|it| row(it, &servers.names)));
             write_line(&table(&rows))
         }
         Action::Name { node, name } => {
@@ -159,6 +151,17 @@ pub fn run(options: Options) -> Result<Exit> {
         }
     };
     done.map(|()| Exit::Done)
+}
+
+pub async fn list(servers: &RemoteMetadata) -> Result<Labelled<Vec<ServerInfo>>> {
+    let all = AdminService::servers(servers).await;
+    let report = all.context("asking for the servers")?;
+    let names = match names_at(servers).await {
+        // A monitor sees the numbers of labels.
+        Err(error) if is_role_refused(&error) => LabelCatalogue::default(),
+        names => names?,
+    };
+    Ok(Labelled { report, names })
 }
 
 /// Prints how many access keys a removed gateway knows, and how to replace them.

@@ -58,12 +58,13 @@ struct Figures {
 pub fn run(options: &Options) -> Result<()> {
     let is_live = !options.cluster.json && std::io::stdout().is_terminal();
     let overview = options.cluster.ask(async |servers: &RemoteMetadata| {
+        if !is_live {
+            return report(servers).await;
+        }
         loop {
             let shown = match servers.shares(u32::MAX).await {
-                Ok(overview) if is_live => text(&overview, options.lines),
-                Err(error @ MetadataError::Unavailable(_)) if is_live => {
-                    format!("{error}; trying again")
-                }
+                Ok(overview) => text(&overview, options.lines),
+                Err(error @ MetadataError::Unavailable(_)) => format!("{error}; trying again"),
                 answer => return answer.context("asking who uses what"),
             };
             write_exact(&format!("{CLEAR_SCREEN}{}", printable_lines(&shown)))?;
@@ -74,6 +75,11 @@ pub fn run(options: &Options) -> Result<()> {
         true => write_json(&to_json(&overview)),
         false => write_line(&text(&overview, options.lines)),
     }
+}
+
+pub async fn report(servers: &RemoteMetadata) -> Result<ShareOverview> {
+    let overview = servers.shares(u32::MAX).await;
+    overview.context("asking who uses what")
 }
 
 /// Adds up the rows that have recent traffic. The busiest line comes first.
@@ -159,7 +165,7 @@ fn name_of(person: &PersonTraffic) -> Option<&str> {
     (!person.name.is_empty()).then_some(person.name.as_str())
 }
 
-fn to_json(overview: &ShareOverview) -> Value {
+pub fn to_json(overview: &ShareOverview) -> Value {
     let of = |view| -> Vec<Value> {
         let lines = lines(&overview.rows, view);
         lines.iter().map(|line| line.to_json(view)).collect()

@@ -1,6 +1,6 @@
 //! `strongroom events`: what failed, what the cluster did, and what operators changed.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use cli::client::cluster::Cluster;
 use cli::client::server_names::named;
 use cli::output::display::table;
@@ -13,10 +13,12 @@ use messages::EventLog;
 use messages::events::{EventKind, KEPT_EVENTS, LoggedEvent, MAX_LISTED_EVENTS};
 use serde_json::{Value, json};
 
+pub const DEFAULT_COUNT: u64 = 50;
+
 #[derive(clap::Args)]
 pub struct Options {
     /// How many of the newest events to show
-    #[arg(value_name = "COUNT", default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=KEPT_EVENTS))]
+    #[arg(value_name = "COUNT", default_value_t = DEFAULT_COUNT, value_parser = clap::value_parser!(u64).range(1..=KEPT_EVENTS))]
     count: u64,
     /// Only events of this kind
     #[arg(long, value_enum)]
@@ -26,7 +28,7 @@ pub struct Options {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Kind {
+pub enum Kind {
     /// Something has failed or become worse
     Failure,
     /// Something works again
@@ -48,13 +50,9 @@ fn kind_of(logged: &LoggedEvent) -> (Kind, &'static str) {
 
 /// Prints the events, the newest last.
 pub fn run(options: &Options) -> Result<()> {
-    let mut events = options.cluster.ask(async |servers: &RemoteMetadata| {
-        let newest = newest(servers, options).await;
-        newest.context("asking for the events")
-    })?;
-    events.reverse();
+    let events = list(&options.cluster, options.count, options.kind)?;
     if options.cluster.json {
-        return write_json(&events.iter().map(event_json).collect::<Vec<_>>());
+        return write_json(&to_json(&events));
     }
     let mut rows = vec![["time", "kind", "event"].map(str::to_owned).to_vec()];
     let row = |logged: &LoggedEvent| {
@@ -68,19 +66,40 @@ pub fn run(options: &Options) -> Result<()> {
     write_line(&table(&rows))
 }
 
-async fn newest(servers: &RemoteMetadata, options: &Options) -> Result<Vec<LoggedEvent>> {
-    let count = usize::try_from(options.count)?;
-    let page = match options.kind {
+/// The newest events, the newest last.
+pub fn list(cluster: &Cluster, count: u64, kind: Option<Kind>) -> Result<Vec<LoggedEvent>> {
+    ensure!(
+        (1..=KEPT_EVENTS).contains(&count),
+        "the count must be 1 to {KEPT_EVENTS}"
+    );
+    let mut events = cluster.ask(async |servers: &RemoteMetadata| {
+        let newest = newest(servers, count, kind).await;
+        newest.context("asking for the events")
+    })?;
+    events.reverse();
+    Ok(events)
+}
+
+pub fn to_json(events: &[LoggedEvent]) -> Value {
+    events.iter().map(event_json).collect()
+}
+
+async fn newest(
+    servers: &RemoteMetadata,
+    count: u64,
+    kind: Option<Kind>,
+) -> Result<Vec<LoggedEvent>> {
+    let page = match kind {
         Some(_) => MAX_LISTED_EVENTS,
-        None => MAX_LISTED_EVENTS.min(options.count.try_into()?),
+        None => MAX_LISTED_EVENTS.min(count.try_into()?),
     };
+    let count = usize::try_from(count)?;
     let (mut found, mut before) = (Vec::new(), None);
     while found.len() < count {
         let events = servers.events(before, page).await?;
         let Some(oldest) = events.last() else { break };
         before = Some(oldest.number);
-        let is_wanted =
-            |logged: &LoggedEvent| options.kind.is_none_or(|kind| kind == kind_of(logged).0);
+        let is_wanted = |logged: &LoggedEvent| kind.is_none_or(|kind| kind == kind_of(logged).0);
         found.extend(events.into_iter().filter(is_wanted));
     }
     found.truncate(count);

@@ -11,7 +11,7 @@ use host::stdout::write_line;
 use messages::JobList;
 use messages::healing::Seconds;
 use messages::jobs::{JobRecord, JobState, ServerJobs};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use types::NodeId;
@@ -31,17 +31,14 @@ pub struct Options {
 
 /// Prints the jobs, those that need an operator first.
 pub fn run(Options { node, cluster }: &Options) -> Result<()> {
-    let mut servers = cluster.ask(async |metadata: &RemoteMetadata| {
-        metadata.jobs().await.context("asking for the jobs")
-    })?;
+    let mut servers = cluster.ask(list)?;
     if let Some(node) = node {
         let chosen = node.resolve_all(cluster)?;
         servers.retain(|it| chosen.contains(&it.server));
         ensure!(!servers.is_empty(), node.unknown());
     }
     if cluster.json {
-        let each = |it: &ServerJobs| json!({ "node": it.server, "role": it.role, "jobs": it.jobs });
-        write_json(&servers.iter().map(each).collect::<Vec<_>>())?;
+        write_json(&to_json(&servers))?;
     } else {
         write_line(&overview(&servers))?;
         for line in past_errors(&servers).filter(|_| node.is_some()) {
@@ -51,6 +48,15 @@ pub fn run(Options { node, cluster }: &Options) -> Result<()> {
     let has = |state| all_jobs(&servers).any(|(_, job)| job.state == state);
     attention_if(has(JobState::Failing), "a job keeps failing")?;
     attention_if(has(JobState::Panicked), "a job has panicked")
+}
+
+pub async fn list(metadata: &RemoteMetadata) -> Result<Vec<ServerJobs>> {
+    metadata.jobs().await.context("asking for the jobs")
+}
+
+pub fn to_json(servers: &[ServerJobs]) -> Value {
+    let each = |it: &ServerJobs| json!({ "node": it.server, "role": it.role, "jobs": it.jobs });
+    servers.iter().map(each).collect()
 }
 
 fn all_jobs(servers: &[ServerJobs]) -> impl Iterator<Item = (NodeId, &JobRecord)> {

@@ -36,7 +36,7 @@ pub fn run(options: &Options) -> Result<()> {
 }
 
 /// The metrics of each server below a line with its name, `# server4`, or why it does not answer.
-fn of_all(cluster: &Cluster, names: &[String]) -> Result<String> {
+pub fn of_all(cluster: &Cluster, names: &[String]) -> Result<String> {
     let listed = cluster.listed()?.into_iter();
     let mut questions: Vec<_> = listed
         .map(|server| (server.address.to_string(), Ok(server)))

@@ -5,6 +5,7 @@ use cli::client::admin_api::AdminApi;
 use cli::client::cluster::Cluster;
 use cli::client::server_names;
 use cli::output::json_text::write_json;
+use cluster_status::status::ClusterStatus;
 use cluster_status::withheld_events::WithheldAt;
 use host::process_end::{Exit, spawn_abandonable};
 use host::stdout::write_line;
@@ -22,13 +23,7 @@ const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Prints the status. Scripts see from the exit code whether everything serves, and could be restored.
 pub fn run(options: Options) -> Result<Exit> {
-    let mut status = options.cluster.status()?;
-    let gateways = match status.health {
-        Some(_) => options.cluster.gateways(OTHERS_TIMEOUT)?,
-        None => options.cluster.listed()?,
-    };
-    add_withheld_events(gateways, &mut status.withheld_events);
-    status.server_names = server_names::known().clone();
+    let status = report(&options.cluster)?;
     if options.cluster.json {
         write_json(&status.json())?;
     } else {
@@ -36,6 +31,17 @@ pub fn run(options: Options) -> Result<Exit> {
     }
     let has_key = cluster_status::checkup::missing_key(&status).is_none();
     Ok(Exit::of_check(status.is_whole() && has_key))
+}
+
+pub fn report(cluster: &Cluster) -> Result<ClusterStatus> {
+    let mut status = cluster.status()?;
+    let gateways = match status.health {
+        Some(_) => cluster.gateways(OTHERS_TIMEOUT)?,
+        None => cluster.listed()?,
+    };
+    add_withheld_events(gateways, &mut status.withheld_events);
+    status.server_names.clone_from(&server_names::known());
+    Ok(status)
 }
 
 /// Adds the withheld events of every gateway that answers in time. Each knows only its own.

@@ -39,12 +39,7 @@ pub fn run(options: Options) -> Result<()> {
     let cluster = &options.cluster;
     match options.action {
         Action::Ls => {
-            let known = cluster.ask(async |servers: &RemoteMetadata| {
-                servers
-                    .operators()
-                    .await
-                    .context("asking for the operators")
-            })?;
+            let known = cluster.ask(list)?;
             if cluster.json {
                 return write_json(&known);
             }
@@ -64,10 +59,7 @@ pub fn run(options: Options) -> Result<()> {
                 _ => (CertificateRole::Operator, "operator"),
             };
             let is_known = cluster.ask(async |servers: &RemoteMetadata| {
-                let known = servers
-                    .operators()
-                    .await
-                    .context("asking for the operators")?;
+                let known = list(servers).await?;
                 let withdrawn = servers.withdraw_operator(role, number).await;
                 withdrawn
                     .with_context(|| format!("revoking the certificates of {name} {number}"))?;
@@ -84,6 +76,11 @@ pub fn run(options: Options) -> Result<()> {
             write_line(&format!("all certificates of {name} {number} are revoked"))
         }
     }
+}
+
+pub async fn list(servers: &RemoteMetadata) -> Result<Vec<CertificateInfo>> {
+    let known = servers.operators().await;
+    known.context("asking for the operators")
 }
 
 fn row(known: &CertificateInfo) -> Vec<String> {
