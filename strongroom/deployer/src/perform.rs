@@ -12,6 +12,8 @@ use host::stdout::write_line;
 use messages::AdminService;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use serde::de::DeserializeOwned;
+use setup_commands::servers::join::JoinReport;
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -60,21 +62,14 @@ pub(super) fn do_step(
             input,
             ..
         } => {
-            let printed = match input {
-                Input::Token(role) => {
-                    let role = ca::Role::from(*role).to_string();
-                    run_there(
-                        shell,
-                        command,
-                        &run_here(&["token", "create", "--role", &role], target)?,
-                    )?
-                }
-                input => run_with_input(shell, command, input)?,
+            let Input::Token(role) = input else {
+                return run_with_input(shell, command, input).map(drop);
             };
-            let printed = String::from_utf8_lossy(&printed);
-            if let Some(line) = printed.lines().find(|line| line.starts_with("joined ")) {
-                *joined = line.split_whitespace().next_back().map(str::to_owned);
-            }
+            let role = ca::Role::from(*role).to_string();
+            let token = run_here(&["token", "create", "--role", &role], target)?;
+            let printed = run_there(shell, command, &token)?;
+            let report: JoinReport = read_report(&String::from_utf8_lossy(&printed))?;
+            *joined = Some(report.node.get().to_string());
             Ok(())
         }
         Action::FetchOperator {
@@ -98,6 +93,13 @@ pub(super) fn do_step(
             profile.write(target.file())
         }
     }
+}
+
+/// What a command has printed with `--json`. A login script may have printed lines before it.
+pub(super) fn read_report<T: DeserializeOwned>(printed: &str) -> Result<T> {
+    let line = printed.lines().rfind(|line| line.starts_with('{'));
+    let line = line.context("the command on that machine has printed no report")?;
+    serde_json::from_str(line).context("reading the report of the command on that machine")
 }
 
 /// Runs a command line on a machine, with an input for which the cluster is not needed.

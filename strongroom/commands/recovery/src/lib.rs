@@ -25,5 +25,5 @@ pub mod recovery;
 pub mod rehearse;
 pub mod restore;
 pub mod restore_report;
-mod restore_steps;
+pub mod restore_steps;
 pub mod unreadable;

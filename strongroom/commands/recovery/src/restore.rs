@@ -4,11 +4,12 @@
 //! The cluster keeps its id, its authority and its keys. This server is its only metadata server; others join with
 //! tokens. Nothing is deleted from any disk until an operator allows it.
 
-use super::restore_report;
+use super::restore_report::RestoreReport;
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::source::{BackupSource, OpenedBackup};
 use anyhow::{Context, Result, ensure};
 use ca::Authority;
+use cli::output::json_text::write_json;
 use disk::EngineChoice;
 use host::config_file::read_config;
 use host::date::now;
@@ -47,6 +48,9 @@ pub(crate) struct Options {
     let_all_in: bool,
     #[command(flatten)]
     first: first_server::Options,
+    /// Print the answer as JSON
+    #[arg(long)]
+    json: bool,
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -107,16 +111,15 @@ async fn restore(options: &Options) -> Result<()> {
     files::write(&home.audit().join(NEVER_STARTED), b"", FileAccess::Public)?;
     let is_audited = access.audit || settings.keys.audit == Some(true);
     let next = first.write_operator_files(settings.install(&home)?)?;
+    let report = RestoreReport::of(node, &access, is_audited);
+    if options.json {
+        return write_json(&report);
+    }
     write_line(&next.join("\n"))?;
     write_line(&format!("backup   {}", source.address()))?;
     write_line(&format!("server   {}", node.get()))?;
     write_line(&format!("name     {node}"))?;
-    for line in restore_report::lines(&access, is_audited) {
-        write_line(&line)?;
-    }
-    write_line(
-        "keys     under a new root key in root.key; to keep that outside: strongroom root-key",
-    )?;
+    write_line(&report.to_text())?;
     write_line(
         "check    objects that were deleted or replaced since the backup are listed again, but may be unreadable: \
          strongroom unreadable",

@@ -4,20 +4,80 @@ use host::date::date;
 use metadata::{
     AccessSource, BucketChange, ClosedBecause, RestoredAccess, RestoredBucket, UnknownChanges,
 };
+use serde::{Deserialize, Serialize};
+use types::NodeId;
 use types::reason::Reason;
 
-/// The first words of the lines for people.
-pub const HEADINGS: [&str; 5] = ["access", "audit", "bucket", "closed", "repeat"];
+const KEYS: &str =
+    "keys     under a new root key in root.key; to keep that outside: strongroom root-key";
 
-/// The lines for a restore. `is_audited`: whether the restored server has the audit on.
-pub(crate) fn lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
+/// What `--json` prints. The texts are lines for people.
+#[derive(Serialize, Deserialize)]
+pub struct RestoreReport {
+    node: NodeId,
+    pub admitted: Admitted,
+    /// The first line says who has access.
+    access: Vec<String>,
+    /// The audit and the buckets.
+    state: Vec<String>,
+    /// What the operator has to repeat.
+    repeat: Option<String>,
+}
+
+/// Who has access after a restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Admitted {
+    AsNoted,
+    AsInBackup,
+    Nobody,
+}
+
+impl RestoreReport {
+    /// `is_audited`: whether the restored server has the audit on.
+    pub(crate) fn of(node: NodeId, access: &RestoredAccess, is_audited: bool) -> Self {
+        Self {
+            node,
+            admitted: match access.source {
+                AccessSource::Noted(_) => Admitted::AsNoted,
+                AccessSource::Backup => Admitted::AsInBackup,
+                AccessSource::Nowhere => Admitted::Nobody,
+            },
+            access: access_lines(access),
+            state: state_lines(access, is_audited),
+            repeat: repeat_line(access),
+        }
+    }
+
+    /// With a code for scripts.
+    pub(crate) fn to_text(&self) -> String {
+        let reason = match self.admitted {
+            Admitted::AsNoted => None,
+            Admitted::AsInBackup => Some(Reason::AccessAsInBackup),
+            Admitted::Nobody => Some(Reason::AccessForNobody),
+        };
+        let mut lines = self.lines(false);
+        if let Some(reason) = reason {
+            lines.insert(1, format!("code     {}", reason.tag()));
+        }
+        lines.join("\n")
+    }
+
+    /// `is_newest`: the backup is the cluster's newest state, so nothing has changed since.
+    pub fn lines(&self, is_newest: bool) -> Vec<String> {
+        let (mut lines, repeat) = match is_newest && self.admitted == Admitted::AsInBackup {
+            true => (vec!["access   as in that state".to_owned()], None),
+            false => (self.access.clone(), self.repeat.clone()),
+        };
+        lines.extend_from_slice(&self.state);
+        lines.extend(repeat);
+        lines.push(KEYS.to_owned());
+        lines
+    }
+}
+
+fn access_lines(access: &RestoredAccess) -> Vec<String> {
     let mut lines = vec![access_line(access.source)];
-    let reason = match access.source {
-        AccessSource::Noted(_) => None,
-        AccessSource::Backup => Some(Reason::AccessAsInBackup),
-        AccessSource::Nowhere => Some(Reason::AccessForNobody),
-    };
-    lines.extend(reason.map(|reason| format!("code     {}", reason.tag())));
     if access.has_ended_logins {
         let ended = "access   all sessions and logins of directories have ended. Their people log in again: strongroom login";
         lines.push(ended.to_owned());
@@ -28,10 +88,12 @@ pub(crate) fn lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
              again: strongroom directory add FILE"
         )
     }));
-    lines.push(format!(
-        "audit    {}",
-        if is_audited { "on" } else { "off" }
-    ));
+    lines
+}
+
+fn state_lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
+    let audit = if is_audited { "on" } else { "off" };
+    let mut lines = vec![format!("audit    {audit}")];
     if is_audited {
         let gap = "audit    reports have the records that reached the data disks; `audit verify` names what is missing";
         lines.push(gap.to_owned());
@@ -44,8 +106,12 @@ pub(crate) fn lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
              strongroom bucket release NAME"
         ));
     }
+    lines
+}
+
+fn repeat_line(access: &RestoredAccess) -> Option<String> {
     let unknown = match access.unknown {
-        UnknownChanges::None => return lines,
+        UnknownChanges::None => return None,
         UnknownChanges::OfObjects => {
             "the backup is from before feature level 8, when changes of objects' access control lists, tags and locks \
              were not recorded: repeat those, before clients return"
@@ -59,8 +125,7 @@ pub(crate) fn lines(access: &RestoredAccess, is_audited: bool) -> Vec<String> {
              anybody"
         }
     };
-    lines.push(format!("repeat   {unknown}"));
-    lines
+    Some(format!("repeat   {unknown}"))
 }
 
 /// Who has access now, and what the operator has to do about it.
@@ -147,7 +212,7 @@ mod tests {
                 removed_directories: Vec::new(),
                 has_ended_logins,
             };
-            let text = lines(&access, false).concat();
+            let text = RestoreReport::of(NodeId::new(1), &access, false).to_text();
             assert_eq!(text.contains("strongroom login"), has_ended_logins);
         }
     }
@@ -166,7 +231,32 @@ mod tests {
                 removed_directories: Vec::new(),
                 has_ended_logins: false,
             };
-            assert!(lines(&access, false).concat().contains(tag));
+            let report = RestoreReport::of(NodeId::new(1), &access, false);
+            assert!(report.to_text().contains(tag));
+        }
+    }
+
+    #[test]
+    fn the_newest_state_leaves_nothing_to_repeat() {
+        for (source, admitted, first, repeats) in [
+            (AccessSource::Backup, Admitted::AsInBackup, "as in that state", false),
+            (AccessSource::Nowhere, Admitted::Nobody, "nobody", true),
+        ] {
+            let access = RestoredAccess {
+                source,
+                unknown: UnknownChanges::All,
+                audit: false,
+                buckets: Vec::new(),
+                removed_directories: Vec::new(),
+                has_ended_logins: false,
+            };
+            let sent = serde_json::json!(RestoreReport::of(NodeId::new(1), &access, false));
+            let report: RestoreReport = serde_json::from_value(sent).unwrap();
+            let lines = report.lines(true);
+            assert_eq!(report.admitted, admitted);
+            assert!(lines[0].starts_with(&format!("access   {first}")));
+            assert_eq!(lines.iter().any(|it| it.starts_with("repeat")), repeats);
+            assert!(!lines.iter().any(|it| it.starts_with("code")));
         }
     }
 }

@@ -1,10 +1,12 @@
 //! `strongroom metadata set-aside` and `strongroom metadata point`: what a restore does on the other machines.
 
 use anyhow::{Context, Result, ensure};
+use cli::output::json_text::write_json;
 use host::files::{self, FileAccess};
 use host::server_addresses::ServerAddresses;
 use host::server_folder::ServerFolder;
 use host::stdout::write_line;
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -15,6 +17,16 @@ pub(crate) struct SetAsideOptions {
     /// The folder of the metadata server, which must be stopped
     #[arg(long, value_name = "DIR", env = "STRONGROOM_DATA")]
     data: PathBuf,
+    /// Print the answer as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// What `metadata set-aside --json` prints.
+#[derive(Serialize, Deserialize)]
+pub struct SetAsideReport {
+    /// `None`: the folder holds no metadata server.
+    pub moved_to: Option<PathBuf>,
 }
 
 #[derive(clap::Args)]
@@ -29,7 +41,11 @@ pub(crate) struct PointOptions {
 
 pub(crate) fn set_aside(options: &SetAsideOptions) -> Result<()> {
     let subfolder = format!("before-restore-{}", host::date::now()?.0 / 1000);
-    match ServerFolder::at(&options.data)?.set_aside(&subfolder)? {
+    let moved_to = ServerFolder::at(&options.data)?.set_aside(&subfolder)?;
+    if options.json {
+        return write_json(&SetAsideReport { moved_to });
+    }
+    match moved_to {
         Some(aside) => write_line(&format!("moved    {}", aside.display())),
         None => write_line(&format!(
             "{} holds no metadata server",

@@ -59,6 +59,7 @@ impl Planner<'_> {
         if own_certificate {
             words.extend(["--s3-cert", &certificate, "--s3-key", &key]);
         }
+        words.push("--json");
         let command = self.commands.program(&words);
         let about = format!(
             "{}: joins as a {} server",

@@ -16,12 +16,13 @@ use metadata::raft::{BackupDescription, DESCRIPTION_FILE, KEYS_FILE, SETTINGS_FI
 use recovery_commands::backup::kept_keys::KeptKeys;
 use recovery_commands::backup::key_text;
 use recovery_commands::backup::source::OpenedBackup;
-use recovery_commands::{restore, restore_report};
+use recovery_commands::restore;
+use recovery_commands::restore_report::{Admitted, RestoreReport};
+use recovery_commands::restore_steps::SetAsideReport;
 use seal::recovery::RecoveryKey;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use types::reason::Reason;
 
 /// What the first machine gets.
 pub(super) struct Transfer {
@@ -72,12 +73,13 @@ impl Transfer {
 }
 
 pub(super) fn set_aside(server: Server<'_>) -> Result<()> {
-    let printed = server.program(&["metadata", "set-aside", "--data", &server.data()], &[])?;
-    match printed.strip_prefix("moved") {
+    let words = ["metadata", "set-aside", "--data", &server.data(), "--json"];
+    let report: SetAsideReport = perform::read_report(&server.program(&words, &[])?)?;
+    match report.moved_to {
         Some(aside) => write_line(&format!(
             "{}: its old server is in {}, with its keys and any audit records that the data disks lack",
             server.machine.name,
-            aside.trim()
+            aside.display()
         )),
         None => Ok(()),
     }
@@ -114,6 +116,7 @@ pub(super) fn make_first(
             "-",
             "--data",
             &data,
+            "--json",
         ]
         .map(str::to_owned)
         .to_vec();
@@ -140,21 +143,9 @@ pub(super) fn make_first(
     let removed = first.as_user(&["rm", "-rf", &staging]);
     let printed = restored.with_context(|| format!("restoring on {}", first.machine.name))?;
     removed?;
-    let (lines, has_admitted) = read_report(&printed, is_newest);
-    lines.into_iter().try_for_each(write_line)?;
-    Ok(has_admitted)
-}
-
-/// The lines to repeat of what `metadata restore` has printed, and whether it has admitted anybody.
-fn read_report(printed: &str, is_newest: bool) -> (Vec<&str>, bool) {
-    let is_under = |headings: &[&str], line: &str| headings.iter().any(|it| line.starts_with(it));
-    let mut lines: Vec<_> = printed.lines().collect();
-    lines.retain(|line| is_under(&restore_report::HEADINGS, line) || line.starts_with("keys"));
-    if is_newest && Reason::AccessAsInBackup.is_in_text(printed) {
-        lines.retain(|line| !is_under(&["access", "repeat"], line));
-        lines.insert(0, "access   as in that state");
-    }
-    (lines, !Reason::AccessForNobody.is_in_text(printed))
+    let report: RestoreReport = perform::read_report(&printed)?;
+    write_line(&report.lines(is_newest).join("\n"))?;
+    Ok(report.admitted != Admitted::Nobody)
 }
 
 /// Starts the restored server, and makes its operator the one of the profile. The operator's earlier files get another
@@ -172,25 +163,4 @@ pub(super) fn start_first(first: Server<'_>, target: &Cluster, folder: &Path) ->
     let fetch = plan::fetch_operator(first.commands, first.machine, ClusterOrigin::Restored);
     write_line(&fetch.about)?;
     perform::do_step(&fetch.action, target, &mut None)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reports_are_read_by_their_codes() {
-        let newest = "access   as in that state";
-        for (printed, line, has_admitted) in [
-            ("access   all\ncode     [AccessAsInBackup]", newest, true),
-            ("repeat   labels\ncode [AccessAsInBackup]", newest, true),
-            (
-                "access   none\ncode [AccessForNobody]",
-                "access   none",
-                false,
-            ),
-        ] {
-            assert_eq!(read_report(printed, true), (vec![line], has_admitted));
-        }
-    }
 }

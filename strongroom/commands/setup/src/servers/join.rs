@@ -11,6 +11,7 @@
 use super::first_server::{ensure_reachable, server_names};
 use anyhow::{Context, Result, bail, ensure};
 use ca::{CertificateRequest, Identity, JoinToken};
+use cli::output::json_text::write_json;
 use host::files::{self, FileAccess};
 use host::metadata_connection::connect_metadata;
 use host::server_folder::ServerFolder;
@@ -20,7 +21,7 @@ use messages::admin::{EnrolRequest, EnrolResponse, ServerKeys, ServerRole};
 use metadata::server_secrets::{AuthorityKey, ServerSecrets};
 use root_key::write_server_secrets;
 use seal::{RingKey, StorageKey};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use server::disk_folders::configured::ConfiguredFolders;
 use server::role::metadata_args::MetadataArgs;
 use server::role::shared_settings::SharedSettings;
@@ -96,6 +97,17 @@ pub struct Options {
     /// For a metadata server: take over all settings of the one that leads, such as those of the audit [default: only backup_s3]
     #[arg(long)]
     copy_settings: bool,
+    /// Print the answer as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// What `--json` prints.
+#[derive(Serialize, Deserialize)]
+pub struct JoinReport {
+    pub node: NodeId,
+    role: ServerRole,
+    config: PathBuf,
 }
 
 /// The configuration file of a storage server or a gateway.
@@ -145,6 +157,10 @@ async fn join(options: Options) -> Result<()> {
     fs::remove_file(home.joining_key()).context("removing joining.key")?;
 
     let (role, node) = (identity.role, enrolled.node);
+    if options.json {
+        let role = enrolled.role;
+        return write_json(&JoinReport { node, role, config });
+    }
     write_line(&format!("joined   {role} {}", node.get()))?;
     write_line(&format!("name     {node}"))?;
     if enrolled.role == ServerRole::Storage {
