@@ -11,12 +11,14 @@ use std::process::Command;
 #[rustfmt::skip]
 const GUARDS: &[(&str, &[Part])] = &[
     ("Cargo.lock Cargo.toml .cargo",                       &[System, Builds]),
-    ("deny.toml disk seal",                                &[Builds]),
-    ("types messages ca seal metadata storage-node rpc",   &[System, Stories, Upgrade]),
-    ("client gateway jobs machine policy strongroom",      &[System, Stories]),
-    ("crc disk erasure",                                   &[System, Seeds]),
+    ("deny.toml lib/disk lib/seal",                        &[Builds]),
+    ("lib/types lib/messages lib/ca lib/seal lib/rpc",     &[System, Stories, Upgrade]),
+    ("metadata storage-node",                              &[System, Stories, Upgrade]),
+    ("lib/jobs lib/machine lib/policy",                    &[System, Stories]),
+    ("client gateway strongroom",                          &[System, Stories]),
+    ("lib/crc lib/disk erasure",                           &[System, Seeds]),
     ("client storage-node metadata/raft",                  &[Seeds, Faults]),
-    ("rpc metadata/raft/src/fitness tests/half_broken",    &[HalfBroken]),
+    ("lib/rpc metadata/raft/src/fitness tests/half_broken", &[HalfBroken]),
     ("metadata/state tests/sim tests/fuzz",                &[Seeds]),
     ("metadata/state/src/placement benches/fleet",         &[Fleet]),
     ("metadata/service/src/fleet",                         &[Fleet, Seeds]),
@@ -25,8 +27,8 @@ const GUARDS: &[(&str, &[Part])] = &[
     ("metadata/service/src/transfers",                     &[Datasets, Life]),
     ("metadata/service/src/recovery",                      &[Faults]),
     ("strongroom/commands/recovery",                       &[Faults]),
-    ("gateway sigv4",                                      &[Clients, Datasets]),
-    ("identity strongroom/console strongroom/root-key",    &[Services]),
+    ("gateway lib/sigv4",                                  &[Clients, Datasets]),
+    ("lib/identity strongroom/console strongroom/root-key", &[Services]),
     ("strongroom/dataset strongroom/media",                &[Datasets]),
     ("strongroom/s3-endpoint",                             &[Datasets, Mount]),
     ("strongroom/mount tests/mount",                       &[Mount]),
@@ -104,12 +106,11 @@ mod tests {
         let paths = || GUARDS.iter().flat_map(|(paths, _)| paths.split(' '));
         assert_eq!(paths().find(|path| !root.join(path).exists()), None);
         assert_eq!(guards(paths()), Part::all());
-        for entry in fs::read_dir(root).unwrap().map(Result::unwrap) {
-            let name = entry.file_name().into_string().unwrap();
-            if entry.path().join("Cargo.toml").exists()
-                && !["benches", "tests", "xtask"].contains(&&*name)
-            {
-                assert_ne!(guards([&*name]), [Gate], "no part guards {name}");
+        let folders = [root.clone(), root.join("lib")].map(|it| fs::read_dir(it).unwrap());
+        for path in folders.into_iter().flatten().map(|it| it.unwrap().path()) {
+            let name = path.strip_prefix(&root).unwrap().to_str().unwrap();
+            if path.join("Cargo.toml").exists() && !["benches", "tests", "xtask"].contains(&name) {
+                assert_ne!(guards([name]), [Gate], "no part guards {name}");
             }
         }
     }

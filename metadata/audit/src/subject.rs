@@ -228,7 +228,7 @@ mod tests {
     fn records_name_what_a_call_is_about() {
         let golden = concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../../messages/tests/golden/call"
+            "/../../lib/messages/tests/golden/call"
         );
         let mut recorded = 0;
         for call in all_calls().filter(|call| call.audit != AuditRule::Routine) {

@@ -96,16 +96,16 @@ mod tests {
     /// The sources of servers. Commands and the console are left out, since a person sees them fail.
     const SOURCES: &[&str] = &[
         "client",
-        "disk",
+        "lib/disk",
         "gateway",
-        "jobs",
+        "lib/jobs",
         "metadata/raft",
         "metadata/core",
         "metadata/audit",
         "metadata/audit/trail",
         "metadata/service",
         "metadata/state",
-        "rpc",
+        "lib/rpc",
         "storage-node",
         "strongroom/host",
         "strongroom/root-key",
@@ -133,11 +133,11 @@ mod tests {
         ("gateway/src/s3/transfer/send.rs", 1),
         ("metadata/raft/src/network/wire_server/snapshots.rs", 1),
         ("metadata/core/src/server/mod.rs", 1),
-        ("rpc/src/bulk/link_speed.rs", 1),
-        ("rpc/src/calls/channel.rs", 1),
-        ("rpc/src/calls/http2.rs", 1),
-        ("rpc/src/connection/accept.rs", 1),
-        ("rpc/src/connection/dial.rs", 1),
+        ("lib/rpc/src/bulk/link_speed.rs", 1),
+        ("lib/rpc/src/calls/channel.rs", 1),
+        ("lib/rpc/src/calls/http2.rs", 1),
+        ("lib/rpc/src/connection/accept.rs", 1),
+        ("lib/rpc/src/connection/dial.rs", 1),
         ("storage-node/src/node.rs", 2),
         // Their owners get the panic, or report it as a failure.
         ("client/src/recode/mod.rs", 1),
@@ -148,12 +148,12 @@ mod tests {
         ("strongroom/server/src/admin/bench.rs", 1),
         ("strongroom/server/src/traces.rs", 1),
         // They open or close one disk, which does not serve meanwhile.
-        ("disk/src/engine/uring/ring/read_ring.rs", 1),
+        ("lib/disk/src/engine/uring/ring/read_ring.rs", 1),
         ("storage-node/src/disks/manager.rs", 2),
         ("storage-node/src/disks/watch.rs", 1),
         // `ListenerHandle::spawn` makes them essential.
-        ("rpc/src/bulk/listener.rs", 1),
-        ("rpc/src/calls/listener.rs", 1),
+        ("lib/rpc/src/bulk/listener.rs", 1),
+        ("lib/rpc/src/calls/listener.rs", 1),
         // A hook for tests.
         ("strongroom/server/src/dev/metadata_servers.rs", 1),
     ];

@@ -4,7 +4,7 @@ use std::path::Path;
 /// The crates in these folders are not part of the product.
 const TOOLS: [&str; 3] = ["tests", "benches", "xtask"];
 /// This crate is a single part: messages and their errors contain each other.
-const ONE_PART: &str = "messages";
+const ONE_PART: &str = "lib/messages";
 
 #[test]
 fn no_import_runs_back_up_between_the_parts_of_a_crate() {

@@ -93,7 +93,7 @@ mod tests {
     fn golden(call: &CallSpec) -> Vec<u8> {
         let folder = concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../../messages/tests/golden/call"
+            "/../../lib/messages/tests/golden/call"
         );
         std::fs::read(format!("{folder}{}.mp", call.path)).unwrap()
     }

@@ -28,7 +28,7 @@ fn every_record_says_who_did_what_to_whom() {
             .find(|it| call.callers.contains(&it.0))
             .map_or(Role::Metadata, |it| it.1);
         let mut body = std::fs::read(format!(
-            "{FOLDER}/../../messages/tests/golden/call{}.mp",
+            "{FOLDER}/../../lib/messages/tests/golden/call{}.mp",
             call.path
         ))
         .expect(call.path);

@@ -253,7 +253,7 @@ mod tests {
     /// The manual names every key that requests can have, and no key is in both lists.
     #[test]
     fn the_manual_names_every_given_key() {
-        let manual = include_str!("../../../docs/stewarding/policies.md");
+        let manual = include_str!("../../../../docs/stewarding/policies.md");
         for GivenKey { name, .. } in KEYS {
             let shown = format!("`{name}{}`", if name.ends_with('/') { "KEY" } else { "" });
             assert!(manual.contains(&shown), "{name}");
