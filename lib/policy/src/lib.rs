@@ -25,6 +25,7 @@
 mod action;
 mod catalogue;
 mod condition;
+mod dataset_access;
 mod document;
 mod error;
 mod lookup;
@@ -36,16 +37,15 @@ mod public;
 mod request;
 mod resource;
 mod review;
-mod dataset_access;
 mod statement;
 mod text;
 mod value;
 
 pub use catalogue::claim_names;
+pub use dataset_access::{shared_versions, without_shares};
 pub use error::PolicyError;
 pub use request::{ANONYMOUS, Context, Decision, NoKeys, Principal, Request};
 pub use review::{Finding, FindingKind};
-pub use dataset_access::{shared_versions, without_shares};
 
 use crate::request::Effect;
 use document::Node;

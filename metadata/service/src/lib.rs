@@ -106,7 +106,7 @@ pub use metadata_state::placement::{
 };
 pub use metadata_state::queries::{
     blob_pieces, copies, copy_source, datasets, deletion_plan, expiry, listing, manifest,
-    object_list, object_lookup, recoding, ring_seals, reference_rules, stale_rows, upload_queries,
+    object_list, object_lookup, recoding, reference_rules, ring_seals, stale_rows, upload_queries,
     version_list, versions,
 };
 pub use metadata_state::reply::{Refusal, Reply};

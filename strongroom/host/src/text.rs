@@ -121,7 +121,15 @@ mod tests {
     #[test]
     fn every_encoding_gives_the_same_text() {
         let long = format!("{}😀ä", "a".repeat(BATCH - 1)).repeat(3);
-        for text in ["", "a", "ab", "€", "a\u{fffd}", "{\"ä\": \"😀\"}\r\n", &long] {
+        for text in [
+            "",
+            "a",
+            "ab",
+            "€",
+            "a\u{fffd}",
+            "{\"ä\": \"😀\"}\r\n",
+            &long,
+        ] {
             let marked = format!("\u{feff}{text}");
             let utf16 = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect();
             let encodings: [Vec<u8>; 4] = [

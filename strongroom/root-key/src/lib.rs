@@ -19,21 +19,21 @@
 #[macro_use]
 extern crate host;
 
+mod key_shares;
 mod new_server;
 mod pkcs11;
 mod program;
 mod refused_pins;
-mod key_shares;
 mod vault;
 mod vault_token;
 
-pub use new_server::write_server_secrets;
-pub use pkcs11::Pkcs11Key;
-pub use program::ProgramKey;
 pub use key_shares::KeyShares;
 pub use key_shares::Share;
 pub use key_shares::read_share;
 pub use key_shares::unseal;
+pub use new_server::write_server_secrets;
+pub use pkcs11::Pkcs11Key;
+pub use program::ProgramKey;
 pub use vault::VaultKey;
 
 use anyhow::{Context, Result, ensure};

@@ -6,6 +6,7 @@ use crate::auth::action::{
 };
 use crate::auth::caller::Caller;
 use crate::auth::region::{DEFAULT_REGION, is_here};
+use crate::s3::access_lists::{ACL_HEADERS, public_lists_not_allowed, store_bucket_list};
 use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Change, Permit, Whole};
 use crate::s3::protocol::BUCKET_NAMESPACE;
@@ -14,7 +15,6 @@ use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::ownership::{self, ObjectOwnership};
 use crate::s3::protocol::response::{Response, WithHeaders, ok};
 use crate::s3::protocol::tags::{self, MAX_BUCKET_TAGS};
-use crate::s3::access_lists::{ACL_HEADERS, public_lists_not_allowed, store_bucket_list};
 use crate::xml::documents::CreateBucketConfiguration;
 use client::BucketError;
 use http::header::LOCATION;

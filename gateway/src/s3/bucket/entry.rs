@@ -1,9 +1,9 @@
 //! Entries of listings, as responses show them.
 
 use crate::checksum;
+use crate::s3::access_lists::Owners;
 use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::KeyEncoding;
-use crate::s3::access_lists::Owners;
 use messages::metadata::WallTime;
 use s3s::dto::{ChecksumAlgorithm, ChecksumType, CommonPrefix, ETag, Object, ObjectStorageClass};
 use types::attributes::{self, ChecksumKind};

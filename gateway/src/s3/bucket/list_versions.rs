@@ -12,6 +12,7 @@ use super::entry::EntryFormat;
 use super::list::ListRequest;
 use crate::auth::action::LIST_BUCKET_VERSIONS;
 use crate::error_details::invalid_argument;
+use crate::s3::access_lists::Owners;
 use crate::s3::call::Call;
 use crate::s3::protocol::document::NAMESPACE;
 use crate::s3::protocol::error::ToS3;
@@ -19,7 +20,6 @@ use crate::s3::protocol::paging::KeyEncoding;
 use crate::s3::protocol::response::{self, Response};
 use crate::s3::protocol::version::parse_version;
 use crate::s3::protocol::version_headers::version_text;
-use crate::s3::access_lists::Owners;
 use messages::metadata::{
     ListEntry, ListPage, ObjectVersion, VersionEntry, VersionPage, VersionPosition, Versioning,
 };

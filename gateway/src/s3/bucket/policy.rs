@@ -32,7 +32,8 @@ const NEW_ACTIONS_LEVEL: u32 = 11;
 /// The text of a policy.
 pub(super) fn text(document: &Document) -> S3Result<String> {
     let (encoding, mark) = Encoding::for_bom(&document.bytes).unwrap_or((UTF_8, 0));
-    let text = encoding.decode_without_bom_handling_and_without_replacement(&document.bytes[mark..]);
+    let text =
+        encoding.decode_without_bom_handling_and_without_replacement(&document.bytes[mark..]);
     text.map(Cow::into_owned).ok_or_else(|| {
         s3_error!(
             MalformedPolicy,

@@ -8,6 +8,9 @@ use crate::auth::action::{
     GET_BUCKET_ACL, GET_OBJECT_ACL, GET_OBJECT_TORRENT, GET_OBJECT_VERSION_ACL, PUT_BUCKET_ACL,
     PUT_OBJECT_ACL, PUT_OBJECT_VERSION_ACL, versioned,
 };
+use crate::s3::access_lists::{
+    ACL_HEADERS, check_disabled_list, check_new_list, shown_grants, store_bucket_list,
+};
 use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Change, Object, Permit, Target, Whole};
 use crate::s3::protocol::acl::RequestedAcl;
@@ -15,9 +18,6 @@ use crate::s3::protocol::document::Document;
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::ownership::ObjectOwnership;
 use crate::s3::protocol::response::{Response, ok, xml};
-use crate::s3::access_lists::{
-    ACL_HEADERS, check_disabled_list, check_new_list, shown_grants, store_bucket_list,
-};
 use messages::metadata::LookupRange;
 use s3s::dto::{AccessControlPolicy, GetBucketAclOutput};
 use s3s::{S3ErrorCode, S3Result, s3_error};

@@ -12,6 +12,7 @@ use super::new_encryption::NewEncryption;
 use crate::auth::action::{
     GET_OBJECT, PUT_OBJECT, PUT_OBJECT_LEGAL_HOLD, PUT_OBJECT_RETENTION, PUT_OBJECT_TAGGING,
 };
+use crate::s3::access_lists::{self, ACL_HEADERS};
 use crate::s3::call::Call;
 use crate::s3::gate::{Access, Change, Need, Object, Permit, Target};
 use crate::s3::protocol::acl::RequestedAcl;
@@ -22,7 +23,6 @@ use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::lock::requested_lock;
 use crate::s3::protocol::request::Request;
 use crate::s3::protocol::{headers, storage_class, tags};
-use crate::s3::access_lists::{self, ACL_HEADERS};
 use client::GetError;
 use messages::metadata::{LookupRange, WriteCondition};
 use s3s::S3Result;

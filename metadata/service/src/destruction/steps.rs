@@ -304,7 +304,10 @@ impl Destructions {
     }
 
     /// Notes that a metadata server has removed ring keys.
-    pub(crate) async fn note_key_removal(&self, removal: RingKeyRemoval) -> Result<(), MetadataError> {
+    pub(crate) async fn note_key_removal(
+        &self,
+        removal: RingKeyRemoval,
+    ) -> Result<(), MetadataError> {
         let RingKeyRemoval { number, by } = removal;
         let erased = DestructionCommand::Erased { number, by };
         self.propose_destruction(erased).await.map(drop)

@@ -49,7 +49,7 @@ use messages::{
 };
 use metadata_audit::PendingRecord;
 use metadata_core::peer_calls::{
-    BACKUPS_PATH, KEYS_REMOVED_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KeyDisclosure, PEER_PATHS,
+    BACKUPS_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KEYS_REMOVED_PATH, KeyDisclosure, PEER_PATHS,
     RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
 };
 use metadata_raft::{Network, RaftCallHandler};

@@ -128,8 +128,9 @@ pub(crate) fn waiting_destruction(store: &Store) -> Result<Option<u64>, StoreErr
     };
     let ring = RING_KEY.get(store, &())?.unwrap_or_default();
     let recovery = RECOVERY.get(store, &())?.unwrap_or_default();
-    let waits =
-        row.below == 0 && recovery.is_stale_for(number) && is_ready_to_remove_keys(store, &row, &ring)?;
+    let waits = row.below == 0
+        && recovery.is_stale_for(number)
+        && is_ready_to_remove_keys(store, &row, &ring)?;
     Ok(waits.then_some(number))
 }
 

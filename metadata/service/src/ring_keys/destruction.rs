@@ -17,7 +17,9 @@ use metadata_core::peer_calls::{KEYS_REMOVED_PATH, RingKeyRemoval};
 use metadata_raft::BackupDescription;
 use metadata_raft::replicated_log::ReplicatedLog;
 use metadata_state::command::DestructionCommand;
-use metadata_state::queries::ring_seals::{is_clear_before, is_ready_to_remove_keys, open_destruction};
+use metadata_state::queries::ring_seals::{
+    is_clear_before, is_ready_to_remove_keys, open_destruction,
+};
 use metadata_state::store::{Store, StoreError, describe};
 use metadata_state::tables::{DestructionRow, NODES, RECOVERY, RING_KEY, RingRow};
 use std::collections::BTreeSet;
@@ -197,7 +199,11 @@ impl RingKeys {
         written.map_err(|error| MetadataError::Unavailable(describe(&error)))
     }
 
-    fn remove_ring_keys(&self, config: &RegistrarConfig, ring: &RingRow) -> Result<(), MetadataError> {
+    fn remove_ring_keys(
+        &self,
+        config: &RegistrarConfig,
+        ring: &RingRow,
+    ) -> Result<(), MetadataError> {
         let removed = config.secrets.remove_keys_before(ring.oldest);
         removed.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         self.member

@@ -268,7 +268,10 @@ async fn rows_rewritten(other_buckets: usize) -> usize {
     }
     gateway.passes(120).await;
     let ring = RING_KEY.get(&machine.store, &()).unwrap().unwrap();
-    assert!(ring_seals::is_ready_to_remove_keys(&machine.store, &destruction().unwrap(), &ring).unwrap());
+    assert!(
+        ring_seals::is_ready_to_remove_keys(&machine.store, &destruction().unwrap(), &ring)
+            .unwrap()
+    );
     for row in KEKS.entries(&machine.store, &[]) {
         let ((bucket, version), _) = row.unwrap();
         assert_eq!(version, 1 + u32::from(bucket == concerned));

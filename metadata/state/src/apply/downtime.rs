@@ -11,9 +11,9 @@
 //! nothing from before that moment until the reclaim delay has passed once more.
 
 use super::ApplyResult;
-use crate::apply::namespace::sessions::{SESSION_TTL_MS, hours};
 use crate::apply::cluster::approvals::is_reason;
 use crate::apply::cluster::revoked_operators;
+use crate::apply::namespace::sessions::{SESSION_TTL_MS, hours};
 use crate::command::DowntimeCommand;
 use crate::queries::time::cluster_time_ms;
 use crate::reply::{Refusal, Reply};

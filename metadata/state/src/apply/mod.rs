@@ -44,22 +44,22 @@ pub(crate) use crate::apply::cluster::roles::forget_role;
 pub use crate::apply::cluster::slot_moves::MAX_MOVES;
 pub(crate) use crate::apply::cluster::slot_moves::{any_group, reopen_group};
 pub use crate::apply::namespace::blobs::MAX_COMMIT_ROWS;
+pub use crate::apply::namespace::blobs::repairs::RUNS_PER_WALK;
+pub use crate::apply::namespace::blobs::runs::MAX_RUNS;
 pub use crate::apply::namespace::buckets::closings::MAX_LOCK_CHANGES;
 pub use crate::apply::namespace::buckets::key_rotation::MAX_LIVE_KEKS;
-pub use crate::apply::namespace::reclaim::{BLOBS_PER_COMMAND, ROWS_PER_COMMAND, forgettable_runs};
-pub use crate::apply::namespace::recoding;
-pub use crate::apply::namespace::blobs::repairs::RUNS_PER_WALK;
-pub use crate::apply::namespace::sessions::request_deduplication::{MAX_UNANSWERED, known_reply};
-pub use crate::apply::namespace::blobs::runs::MAX_RUNS;
-pub use crate::apply::namespace::sessions::{
-    LEASE_CHUNKS, LEASE_OPENS_FOR_MS, MAX_LEASES, MAX_SESSIONS, MAX_TICK_MS, SESSION_TTL_MS,
-};
-pub use crate::apply::namespace::reclaim::sweep::PARTS_PER_SWEEP;
 pub use crate::apply::namespace::destruction::deletion_obstacle;
 pub use crate::apply::namespace::objects::uploads::MAX_MANIFEST_ROWS;
 pub(crate) use crate::apply::namespace::objects::uploads::fence_uploads;
-pub use crate::apply::namespace::usage::exceeded_quota;
+pub use crate::apply::namespace::reclaim::sweep::PARTS_PER_SWEEP;
+pub use crate::apply::namespace::reclaim::{BLOBS_PER_COMMAND, ROWS_PER_COMMAND, forgettable_runs};
+pub use crate::apply::namespace::recoding;
+pub use crate::apply::namespace::sessions::request_deduplication::{MAX_UNANSWERED, known_reply};
+pub use crate::apply::namespace::sessions::{
+    LEASE_CHUNKS, LEASE_OPENS_FOR_MS, MAX_LEASES, MAX_SESSIONS, MAX_TICK_MS, SESSION_TTL_MS,
+};
 pub use crate::apply::namespace::usage::counting::{MAX_ROWS_PER_COUNT, MIN_ROWS_PER_COUNT};
+pub use crate::apply::namespace::usage::exceeded_quota;
 pub use crate::id_counters::first_unissued_id;
 pub use crate::queries::certificates::certificates_of;
 pub use crate::queries::expiry::MAX_EXPIRED;

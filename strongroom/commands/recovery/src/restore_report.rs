@@ -239,7 +239,12 @@ mod tests {
     #[test]
     fn the_newest_state_leaves_nothing_to_repeat() {
         for (source, admitted, first, repeats) in [
-            (AccessSource::Backup, Admitted::AsInBackup, "as in that state", false),
+            (
+                AccessSource::Backup,
+                Admitted::AsInBackup,
+                "as in that state",
+                false,
+            ),
             (AccessSource::Nowhere, Admitted::Nobody, "nobody", true),
         ] {
             let access = RestoredAccess {

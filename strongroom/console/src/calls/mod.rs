@@ -4,11 +4,11 @@
 //! commands block. Nothing of an object is kept here, so each read reaches a gateway and its audit.
 
 mod browse;
+mod dataset_access;
 mod delivery;
 mod operator;
 mod preview;
 mod readers;
-mod dataset_access;
 mod takedown;
 
 use anyhow::{Context, Result};

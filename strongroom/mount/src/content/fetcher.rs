@@ -203,7 +203,11 @@ impl Fetcher {
         unanswered: Option<Arc<Unanswered>>,
     ) {
         // The failure may be of this gateway alone.
-        if self.receive(gateway, &mut portion, unanswered).await.is_err() {
+        if self
+            .receive(gateway, &mut portion, unanswered)
+            .await
+            .is_err()
+        {
             let rest = Vec::from_iter(portion.into_iter().flat_map(Pieces::into_items));
             self.fetch_anywhere(rest.into_iter(), None).await;
         }

@@ -112,10 +112,14 @@ impl<'a> CarryOver<'a> {
             .unwrap_or_default();
         let count = self.passed_over.into_inner();
         if count > 0 {
-            left.push(format!("old versions whose key has a later one here already: {count}"));
+            left.push(format!(
+                "old versions whose key has a later one here already: {count}"
+            ));
         }
         if surplus > 0 {
-            left.push(format!("deletions of versions; the bucket keeps {surplus} more than the source has"));
+            left.push(format!(
+                "deletions of versions; the bucket keeps {surplus} more than the source has"
+            ));
         }
         Ok(left)
     }

@@ -36,7 +36,10 @@ pub(in crate::apply::namespace) fn release(txn: &mut Txn<'_>, bucket: BucketId) 
 }
 
 /// Refuses to delete a version of a closed bucket with an object lock. The restore may have lost the version's lock.
-pub(in crate::apply::namespace) fn check_removal(rows: &impl Rows, bucket: BucketId) -> Result<(), ApplyError> {
+pub(in crate::apply::namespace) fn check_removal(
+    rows: &impl Rows,
+    bucket: BucketId,
+) -> Result<(), ApplyError> {
     let row = BUCKETS.get(rows, &bucket)?;
     match row.is_some_and(|row| row.bucket.owner_only && row.bucket.lock.is_some()) {
         true => Err(Refusal::VersionLocked { left_ms: None }.into()),
@@ -45,7 +48,10 @@ pub(in crate::apply::namespace) fn check_removal(rows: &impl Rows, bucket: Bucke
 }
 
 /// Records that the last revision has changed an object's access control list or tags.
-pub(in crate::apply::namespace) fn note_object_access(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
+pub(in crate::apply::namespace) fn note_object_access(
+    txn: &mut Txn<'_>,
+    bucket: BucketId,
+) -> Result<(), StoreError> {
     let revision = REVISION.get(txn, &())?.unwrap_or(0);
     change(txn, bucket, |row| row.marks.object_access = revision)
 }
@@ -69,7 +75,10 @@ pub(in crate::apply::namespace) fn note_erasure(
 }
 
 /// Records a new setting, if it decides who has access.
-pub(in crate::apply::namespace) fn note_setting(txn: &mut Txn<'_>, set: &SetBucketSetting) -> Result<(), StoreError> {
+pub(in crate::apply::namespace) fn note_setting(
+    txn: &mut Txn<'_>,
+    set: &SetBucketSetting,
+) -> Result<(), StoreError> {
     if !set.kind.decides_access() {
         return Ok(());
     }
@@ -79,7 +88,10 @@ pub(in crate::apply::namespace) fn note_setting(txn: &mut Txn<'_>, set: &SetBuck
 }
 
 /// Records the lock that the last revision has given a version, in place of the oldest change.
-pub(in crate::apply::namespace) fn note_lock(txn: &mut Txn<'_>, set: &SetObjectLock) -> Result<(), ApplyError> {
+pub(in crate::apply::namespace) fn note_lock(
+    txn: &mut Txn<'_>,
+    set: &SetObjectLock,
+) -> Result<(), ApplyError> {
     if !is_recording(txn)? {
         return Ok(());
     }
@@ -110,7 +122,10 @@ pub(in crate::apply::namespace) fn note_lock(txn: &mut Txn<'_>, set: &SetObjectL
 }
 
 /// Forgets a deleted bucket, except for a label that a backup may not know.
-pub(in crate::apply::namespace) fn note_deletion(txn: &mut Txn<'_>, bucket: &BucketRow) -> Result<(), StoreError> {
+pub(in crate::apply::namespace) fn note_deletion(
+    txn: &mut Txn<'_>,
+    bucket: &BucketRow,
+) -> Result<(), StoreError> {
     if !is_recording(txn)? {
         return Ok(());
     }

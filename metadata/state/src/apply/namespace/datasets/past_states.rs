@@ -59,7 +59,10 @@ pub(in crate::apply) fn note(
 }
 
 /// Removes a version for a client. What a mirror or a replication still needs of it stays, under a number of the cluster.
-pub(in crate::apply::namespace) fn remove_for_client(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
+pub(in crate::apply::namespace) fn remove_for_client(
+    txn: &mut Txn<'_>,
+    id: BucketId,
+) -> ApplyResult {
     let bucket = storing_bucket(txn, id)?;
     let is_guarded = feature_level::of_namespace(txn)? >= feature_level::GUARDED_MIRRORS;
     let Some(dataset) = live_dataset(txn, bucket, id)?.filter(|_| is_guarded) else {
@@ -143,7 +146,10 @@ pub(in crate::apply) fn recall(
 }
 
 /// Whether a past state is newer than all versions of the whole bucket. Nothing would keep its objects from now on.
-pub(in crate::apply::namespace) fn lack_a_later_version(rows: &impl Rows, bucket: BucketId) -> Result<bool, StoreError> {
+pub(in crate::apply::namespace) fn lack_a_later_version(
+    rows: &impl Rows,
+    bucket: BucketId,
+) -> Result<bool, StoreError> {
     if !has_any(rows, bucket)? {
         return Ok(false);
     }
@@ -186,7 +192,10 @@ pub(in crate::apply) fn forget_ended(
 }
 
 /// The version that keeps what a removed one has of past states: the next state after it, or else the newest version.
-pub(in crate::apply::namespace) fn heir(rows: &impl Rows, removed: &DatasetRow) -> Result<Option<BucketId>, StoreError> {
+pub(in crate::apply::namespace) fn heir(
+    rows: &impl Rows,
+    removed: &DatasetRow,
+) -> Result<Option<BucketId>, StoreError> {
     let mut later = Vec::new();
     for row in AUTOMATIC.entries(rows, &removed.source.bytes()) {
         let ((bucket, id), _) = row?;

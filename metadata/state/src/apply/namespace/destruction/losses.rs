@@ -26,7 +26,10 @@ pub(in crate::apply::namespace) fn note_new_key(
 }
 
 /// Changes at most one row.
-pub(in crate::apply::namespace) fn note_loss(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
+pub(in crate::apply::namespace) fn note_loss(
+    txn: &mut Txn<'_>,
+    bucket: BucketId,
+) -> Result<(), StoreError> {
     if INTACT_KEYS.contains(txn, &bucket)? {
         INTACT_KEYS.delete(txn, &bucket);
     }

@@ -9,10 +9,10 @@
 pub(super) mod losses;
 
 use super::datasets::{self, past_states};
+use super::delete_bucket;
 use super::erasure::{by_key, queue};
 use super::object_lock::{self, RemovableVersion};
 use super::objects::uploads;
-use super::delete_bucket;
 use super::versions::commands as version_commands;
 use crate::apply::ApplyError;
 use crate::apply::transfers::destroyed;

@@ -20,7 +20,10 @@ pub(crate) fn restore_lock(txn: &mut Txn<'_>, mut found: FoundVersion, lock: Loc
     }
 }
 
-pub(in crate::apply::namespace) fn set_of_bucket(txn: &mut Txn<'_>, set: &SetBucketLock) -> ApplyResult {
+pub(in crate::apply::namespace) fn set_of_bucket(
+    txn: &mut Txn<'_>,
+    set: &SetBucketLock,
+) -> ApplyResult {
     level_checks::require_namespace_level(txn, feature_level::OBJECT_LOCK)?;
     let row = BUCKETS.get(txn, &set.bucket)?;
     let mut row = row.ok_or(Refusal::NoSuchBucket)?;

@@ -352,7 +352,10 @@ fn abort_fenced(txn: &mut Txn<'_>, bucket: BucketId) -> Result<(), StoreError> {
 
 /// Aborts uploads whose row keys begin with these bytes, as many as one command may. Returns whether none is left for
 /// certain.
-pub(in crate::apply::namespace) fn abort_next(txn: &mut Txn<'_>, prefix: &[u8]) -> Result<bool, StoreError> {
+pub(in crate::apply::namespace) fn abort_next(
+    txn: &mut Txn<'_>,
+    prefix: &[u8],
+) -> Result<bool, StoreError> {
     let most = uploads_per_command(txn)?;
     let keys: Vec<UploadKey> = UPLOADS
         .entries(txn, prefix)

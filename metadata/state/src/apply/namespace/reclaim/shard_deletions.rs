@@ -47,7 +47,11 @@ pub(in crate::apply::namespace) fn enqueue(
 }
 
 /// Gives each slot a separate row for a run.
-pub(in crate::apply::namespace) fn write_separate_rows(txn: &mut Txn<'_>, profile: Profile, run: &ChunkRun) {
+pub(in crate::apply::namespace) fn write_separate_rows(
+    txn: &mut Txn<'_>,
+    profile: Profile,
+    run: &ChunkRun,
+) {
     let row = ShardDeletionRow { chunks: run.chunks };
     for slot in slots(profile.total_shards()) {
         SHARD_DELETIONS.put(txn, &(run.group, slot, run.first_chunk), &row);

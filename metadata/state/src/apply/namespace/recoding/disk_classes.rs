@@ -13,7 +13,11 @@ use messages::recoding::RecodeGoal;
 use types::Profile;
 use types::id::BucketId;
 
-pub(in crate::apply::namespace) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClassCommand) -> ApplyResult {
+pub(in crate::apply::namespace) fn apply(
+    txn: &mut Txn<'_>,
+    wall: WallTime,
+    command: &ClassCommand,
+) -> ApplyResult {
     level_checks::require_namespace_level(txn, feature_level::STORAGE_CLASSES)?;
     match *command {
         ClassCommand::SetBucketClass {

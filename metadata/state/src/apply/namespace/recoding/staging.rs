@@ -49,7 +49,10 @@ pub(in crate::apply::namespace) fn stage(
     Ok(())
 }
 
-pub(in crate::apply::namespace) fn unstage(txn: &mut Txn<'_>, dataset: BucketId) -> Result<(), StoreError> {
+pub(in crate::apply::namespace) fn unstage(
+    txn: &mut Txn<'_>,
+    dataset: BucketId,
+) -> Result<(), StoreError> {
     if let Some(mut row) = STAGINGS.get(txn, &dataset)?
         && row.released_below.is_none()
     {
@@ -60,7 +63,10 @@ pub(in crate::apply::namespace) fn unstage(txn: &mut Txn<'_>, dataset: BucketId)
     release(txn, dataset)
 }
 
-pub(in crate::apply::namespace) fn release(txn: &mut Txn<'_>, dataset: BucketId) -> Result<(), StoreError> {
+pub(in crate::apply::namespace) fn release(
+    txn: &mut Txn<'_>,
+    dataset: BucketId,
+) -> Result<(), StoreError> {
     let Some(mut row) = STAGINGS.get(txn, &dataset)? else {
         return Ok(());
     };
