@@ -208,8 +208,7 @@ impl Backups {
         loop {
             let row = RING_KEY.get(&*self.member.node.applied_rows(), &());
             let row = row.map_err(|error| error.to_string())?.unwrap_or_default();
-            // Older data gets no new key before it has a backup.
-            if !row.is_due() || !self.member.server.core.is_serving() {
+            if !row.is_due() {
                 return Ok(ring_key_in_use(config, &row));
             }
             if Instant::now() > deadline {

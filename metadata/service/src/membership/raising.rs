@@ -7,6 +7,7 @@ use super::{POLL_INTERVAL, Registrar};
 use messages::admin::SCHEDULED_BACKUP;
 use messages::metadata::MetadataError;
 use metadata_state::feature_level::SERVED;
+use metadata_state::tables::RING_KEY;
 use std::collections::BTreeMap;
 use std::sync::Weak;
 use types::NodeId;
@@ -45,7 +46,10 @@ impl Registrar {
 
     async fn back_up_and_raise(&self, level: u32) -> Result<(), String> {
         check_builds(&self.node().levels().await)?;
-        if self.member.config.is_some() {
+        // No backup is sealed under a master key that is due to be replaced, and only a cluster that serves replaces it.
+        let ring = self.member.applied(|rows| RING_KEY.get(rows, &()));
+        let ring = ring.map_err(|error| error.to_string())?.unwrap_or_default();
+        if self.member.config.is_some() && !ring.is_due() {
             let core = &self.server().core;
             core.note_raise_waits_for("a backup is being written first");
             // The schedule removes it in its turn.

@@ -71,6 +71,10 @@ impl BackupSchedule {
     }
 
     async fn follow(&mut self, registrar: &Registrar) -> Result<Outcome> {
+        // Until older data is raised, its operator may need the backups of the earlier version.
+        if !registrar.server().core.is_serving() {
+            return Ok(Outcome::Idle);
+        }
         // Without a leader there is no answer, and nobody to write a backup.
         let status = registrar.backups().look_at_backups().await;
         let hours = registrar
