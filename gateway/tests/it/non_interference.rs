@@ -19,7 +19,13 @@ const BELOW: [&str; 4] = [ACCESS_KEY, ACCESS_KEY, OTHER_KEY, FOREIGN_KEY];
 const UNIQUE_HEADERS: [&str; 3] = ["date", "x-amz-request-id", "x-amz-id-2"];
 const UNIQUE_ELEMENTS: [&str; 3] = ["RequestId", "HostId", "SecretAccessKey"];
 /// Elements with random ids. They are compared by the order in which they first appear.
-const ID_ELEMENTS: [&str; 4] = ["VersionId", "UploadId", "ID", "AccessKeyId"];
+const ID_ELEMENTS: [&str; 5] = [
+    "VersionId",
+    "NextVersionIdMarker",
+    "UploadId",
+    "ID",
+    "AccessKeyId",
+];
 const OPERATIONS: usize = 38;
 
 /// One request of a trace.

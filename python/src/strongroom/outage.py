@@ -74,7 +74,8 @@ def may_pass(error: Exception) -> bool:
 def is_renewal_late(error: Exception) -> bool:
     """Whether a login's session has expired while the gateways or the directory were down.
 
-    botocore passes on only the text of a `credential_process`. `lib/types/src/reason.rs` has the code.
+    botocore passes on only the text of a `credential_process`. The code is in
+    `lib/types/src/reason.rs`.
     """
     return isinstance(error, CredentialRetrievalError) and "[RenewalLate]" in str(error)
 

@@ -73,7 +73,7 @@ async fn equal_rows_are_found_equal() {
     let leader = leads(&nodes).await;
     let refused = leader.audit().await;
     assert!(
-        matches!(refused, Err(LogError::Unavailable(why)) if why.contains("feature level")),
+        matches!(refused, Err(LogError::Unavailable(why)) if why.contains("LevelTooLow")),
         "level 1 knows no audit"
     );
     leader.propose(raise(KNOWN)).await.unwrap();
