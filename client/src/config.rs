@@ -1,6 +1,6 @@
 //! The configuration of a client.
 
-use crate::nodes::nearness::Nearness;
+use crate::nearness::Nearness;
 use machine::Machine;
 use seal::Provider;
 use std::cell::RefCell;

@@ -48,6 +48,7 @@ mod error;
 mod fair;
 mod guards;
 mod label;
+mod nearness;
 mod nodes;
 mod object_lock;
 mod probe;
@@ -72,7 +73,7 @@ pub use error::{
 };
 pub use fair::share::Share;
 pub use fair::turns::{FairTurns, Turn};
-pub use nodes::nearness::Nearness;
+pub use nearness::Nearness;
 pub use nodes::{BeginScrubError, RemoteStorageNode, ScrubReport, StorageNodes, UnresponsiveNode};
 pub use probe::{ListenerProbe, ProbeTargets};
 pub use read::download::{Download, ObjectBody, ObjectHead};

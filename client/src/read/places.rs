@@ -1,11 +1,12 @@
 //! Which storage server has each byte of a range. Nothing is read, and no key is fetched.
 
 use crate::read::plan::{ChunkLayouts, ReadPlan};
-use crate::{Client, GetError, WantedRange, check_customer_key};
+use crate::{Client, GetError, KeyRefusal, WantedRange};
 use erasure::BlobLayout;
 use messages::metadata::{ExtentPlace, LocatedObject};
 use std::ops::Range;
 use types::block::SEGMENT_BYTES;
+use types::encryption::ObjectEncryption;
 use types::placement::{GroupTable, Slot};
 use types::profile::Cut;
 use types::size::{ByteCount, ByteOffset};
@@ -40,7 +41,9 @@ impl Client {
         }
         let placed = |(one, found): (&WantedRange<'_>, Result<LocatedObject, _>)| {
             let found = found?;
-            check_customer_key(found.attributes.encryption.as_ref(), None)?;
+            if let Some(ObjectEncryption::Customer(_)) = found.attributes.encryption {
+                return Err(KeyRefusal::CustomerKeyMissing.into());
+            }
             let mut spans = Vec::new();
             if let Some(range) = one.range.resolve(found.length) {
                 let on_disks = found

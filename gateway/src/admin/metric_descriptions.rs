@@ -428,16 +428,16 @@ mod tests {
         let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         let mut names = BTreeSet::new();
         for part in [
-            "disk",
+            "lib/disk",
             "storage-node",
             "metadata/state",
-            "jobs",
+            "lib/jobs",
             "metadata/raft",
             "metadata/core",
             "metadata/audit",
             "metadata/service",
             "client",
-            "rpc",
+            "lib/rpc",
             "gateway",
         ] {
             names_in(&workspace.join(part).join("src"), &mut names);

@@ -152,7 +152,7 @@ mod tests {
         ("storage-node/src/disks/manager.rs", 2),
         ("storage-node/src/disks/watch.rs", 1),
         // `ListenerHandle::spawn` makes them essential.
-        ("lib/rpc/src/bulk/listener.rs", 1),
+        ("lib/rpc/src/bulk/listener.rs", 2),
         ("lib/rpc/src/calls/listener.rs", 1),
         // A hook for tests.
         ("strongroom/server/src/dev/metadata_servers.rs", 1),

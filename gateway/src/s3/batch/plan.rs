@@ -484,7 +484,7 @@ fn failure(item: &Item, error: &S3Error, status: StatusCode) -> S3Error {
         S3ErrorCode::NoSuchKey => "The specified key does not exist.",
         S3ErrorCode::NoSuchVersion => "The specified version does not exist.",
         S3ErrorCode::InvalidRange => "The requested range is not satisfiable.",
-        S3ErrorCode::PreconditionFailed => "The object has another ETag.",
+        S3ErrorCode::PreconditionFailed => "The object has another ETag or pin.",
         _ => message(error),
     };
     let (line, key) = (item.line, item.key.as_str());
