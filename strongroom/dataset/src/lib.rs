@@ -25,6 +25,7 @@ mod exclusions;
 mod findings;
 mod fork;
 mod import;
+mod import_report;
 mod listed_sum;
 mod manifest;
 mod matching;
@@ -59,7 +60,8 @@ use transfer::{equality, failover, from_media, mirror, replication, to_media};
 use types::spelling::composed;
 
 pub use description::Description;
-pub use import::{FolderImport, ImportEntry};
+pub use import::FolderImport;
+pub use import_report::ImportEntry;
 pub use manifest::manifest_pages;
 
 #[derive(clap::Args)]

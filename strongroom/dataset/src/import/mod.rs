@@ -40,6 +40,7 @@ use super::checksum_list::ChecksumList;
 use super::description::{self, CardOption};
 use super::exclusions::{Exclusions, pattern};
 use super::findings::{Findings, Kind};
+use super::import_report::{ImportEntry, Receiver};
 use super::new_bucket::CreateOption;
 use super::pace;
 use super::source::left_behind::Carried;
@@ -56,7 +57,7 @@ use host::stdout::write_line;
 use messages::usage::LimitChange;
 use reqwest::Method;
 use round::{Import, Round};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
 use target::Target;
@@ -129,15 +130,6 @@ struct Tag {
     /// An earlier run has named it. It is compared with the source, and nothing is changed.
     exists: bool,
 }
-
-/// A part of the report of an import, as `--json` prints it. There may be more findings than fit into memory.
-pub enum ImportEntry {
-    Finding(Value),
-    Summary(Value),
-}
-
-/// Takes the report. `None`: it is printed for people.
-pub(super) type Receiver<'a> = Option<&'a dyn Fn(ImportEntry) -> Result<()>>;
 
 /// An import of a folder into a whole bucket. The fields are the options of the command.
 pub struct FolderImport {

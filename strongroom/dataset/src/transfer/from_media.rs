@@ -2,7 +2,7 @@
 
 use super::letters::{self, Mailbox};
 use super::sides::{self, Arrival, Consent, Incoming};
-use crate::import::{ImportEntry, Receiver};
+use crate::import_report::{ImportEntry, Receiver};
 use crate::new_bucket::CreateOption;
 use crate::workers::with_progress;
 use anyhow::Context;
