@@ -1,5 +1,4 @@
 //! The storage servers of a cluster as one shard service: each call goes to the server that has the disk.
-//! the budget for further reads when a disk is late (`hedges.rs`), and scrubs, which concern every server (`scrub.rs`).
 //!
 //! ```text
 //! disk --group table--> server --in this process--> function call
@@ -10,6 +9,7 @@
 //!
 //! Beside it: the group table and the choice of groups (`placement.rs`, `group_choice.rs`), the requests that wait for
 //! each disk (`disk_queue.rs`), what this gateway noticed about disks (`disk_health.rs`, `disk_timing.rs`, `latency.rs`),
+//! the budget for further reads when a disk is late (`hedges.rs`), and scrubs, which concern every server (`scrub.rs`).
 //!
 //! A disk stays in its server until that server is removed. A newer table is fetched, at most once a second, for a disk
 //! that is unknown or whose server was removed. What always holds: an answer comes from the server that the table
