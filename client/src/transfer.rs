@@ -1,11 +1,11 @@
-//! Transfers between sites, and erasures: the calls of the metadata service. The gateway moves the bytes.
+//! Transfers between sites, erasures and lineage: the calls of the metadata service. The gateway moves the bytes.
 
 use crate::Client;
 use crate::error::BucketError;
 use messages::metadata::{
     Arrival, BucketTransfers, ChangePage, Dataset, Export, ExportRecord, ExportSource, Import,
-    KeyHistory, LeftOutObject, ListChanges, MirrorChange, MirrorStage, MirrorWork, PendingRewrite,
-    ShardVerdict, WallTime, WantedExport,
+    Input, KeyHistory, LeftOutObject, ListChanges, MirrorChange, MirrorStage, MirrorWork,
+    PendingRewrite, Relation, Relatives, ShardVerdict, WallTime, WantedExport,
 };
 use messages::resolution::{ListableBucket, ResolveStep, ResolvedPage};
 use messages::takedown::WaitingShards;
@@ -30,6 +30,9 @@ macro_rules! calls {
 
 calls! {
     fn list_changes(request: ListChanges) -> ChangePage;
+    fn run_records(bucket: BucketId, prefix: String) -> Vec<ObjectKey>;
+    fn note_input(bucket: BucketId, prefix: Option<ObjectKey>, input: Input) -> ();
+    fn relatives(bucket: BucketId, label: Label, relation: Relation) -> Relatives;
     fn hold_dataset(dataset: BucketId) -> ();
     fn begin_export(bucket: BucketId, site: String, wanted: WantedExport) -> Option<Export>;
     fn export_source(bucket: BucketId, number: u64) -> ExportSource;

@@ -34,6 +34,9 @@ pub struct CopyPage {
     /// The buckets from which a copy may have left for another site. They need not have it any more.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sent: Vec<BucketId>,
+    /// In the last part, for a bucket or a data set version: the versions that were made from it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub derived: Vec<crate::metadata::DerivedVersion>,
 }
 
 /// An object with a copy. The record of a copy has only a digest of its key.

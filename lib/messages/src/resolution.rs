@@ -215,6 +215,9 @@ pub enum Fate {
     /// Its key stands beside a sum that it is not known to have.
     OtherSum,
 
+    /// A data set version that was made from one with the record. Its name is in `bucket`.
+    Derived,
+
     /// It is deleted, and only its copies go.
     Deleted,
     ErasedBefore,

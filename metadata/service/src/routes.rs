@@ -40,7 +40,7 @@ routes! {
         set_version_tags, version_tags, object_guards, set_bucket_setting, bucket_setting, create_locked_bucket,
         set_bucket_lock, set_object_lock, delete_governed_version, set_object_acl, release_bucket, name_dataset,
         name_described_dataset, dataset_description, drop_dataset, datasets, selected_datasets, signed_list,
-        list_changes;
+        list_changes, run_records, note_input, relatives;
     fleet: Fleet => group_table, table_update;
     transfers: Transfers => hold_dataset, begin_export, export_source, confirm_export, bucket_transfers, open_import,
         mirror_work, note_mirror, change_mirror, promote_mirror, demote_bucket, key_histories, exchange_letters,

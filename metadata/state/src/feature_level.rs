@@ -64,6 +64,7 @@
 //!         rows are compact; small blobs may have even shards; the catalogue of the copy on the disks may have parts
 //! 11      audit trails are kept on the data disks, under keys that the rows have
 //!         members are also stored by their group, and holders by their attached policy
+//!         data set versions have inputs
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -258,6 +259,8 @@ pub const DESTROYED_SOURCES: u32 = 11;
 pub const REVERSED_PAIRS: u32 = 11;
 /// An interrupted transfer goes on after the receiver has replaced its site key.
 pub const RESEALED_TRANSFERS: u32 = 11;
+/// Data set versions have inputs.
+pub const LINEAGE: u32 = 11;
 
 /// The level of the cluster half.
 ///

@@ -13,6 +13,7 @@ mod erasure;
 mod error;
 mod fence;
 mod guards;
+mod lineage;
 mod list;
 mod lookup;
 mod marks;
@@ -60,6 +61,10 @@ pub use erasure::{
 pub use error::{ExceededQuota, MetadataError};
 pub use fence::BucketFence;
 pub use guards::ObjectGuards;
+pub use lineage::{
+    Declaration, DerivedVersion, DescriptionDigest, Input, LINEAGE_LEVEL, MAX_INPUTS,
+    MAX_RUN_RECORDS, RUN_RECORD_NAME, Relation, Relative, Relatives, is_run_record,
+};
 pub use list::{ListEntry, ListObjects, ListPage};
 pub use lookup::{
     ExtentPlace, LocatedObject, Lookup, LookupPurpose, LookupRange, MAX_EXTENTS, MAX_LOOKUPS,
@@ -314,6 +319,15 @@ service! {
         /// What a data set version says about itself. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(dataset))]
         fn dataset_description(dataset: BucketId) -> DatasetDescription;
+        /// The keys of the records of runs that begin with `prefix`: at most one more than [`MAX_RUN_RECORDS`]. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
+        fn run_records(bucket: BucketId, prefix: String) -> Vec<ObjectKey>;
+        /// Notes that a version is copied into the keys that begin with `prefix`. It is an input of their later versions.
+        #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: write(bucket))]
+        fn note_input(bucket: BucketId, prefix: Option<ObjectKey>, input: Input) -> ();
+        /// Data set versions of the bucket's tenant, as far as `label` reaches. Linearizable.
+        #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: covered_label(label), read(bucket))]
+        fn relatives(bucket: BucketId, label: Label, relation: Relation) -> Relatives;
         /// Removes a version of a data set.
         #[call(Idempotent, by: Metadata | Gateway, audit: Command,
                scope: own_request(request.request), write(request.bucket))]

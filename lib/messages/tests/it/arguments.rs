@@ -152,6 +152,10 @@ fn version_calls(line: &Line) {
         datasets::description(),
     ));
     send(line.dataset_description(BUCKET));
+    send(line.run_records(BUCKET, "run/".to_owned()));
+    send(line.note_input(BUCKET, Some(super::key()), datasets::INPUT));
+    let named = messages::metadata::Relation::Named(vec![datasets::IDENTITY]);
+    send(line.relatives(BUCKET, super::label(), named));
     send(line.drop_dataset(datasets::drop_dataset()));
     send(line.raise_label(BUCKET, Label::default(), super::label()));
     send(line.release_bucket(BUCKET));

@@ -1,6 +1,7 @@
 //! Compares messages about versions of data sets with their golden files.
 
 use super::*;
+use messages::metadata::{Declaration, DescriptionDigest, Input};
 use messages::usage::Usage;
 
 const OWN: DatasetObjects = DatasetObjects {
@@ -34,7 +35,36 @@ pub(super) fn description() -> DatasetDescription {
             name: "bucket--v2".to_owned(),
             identity: IDENTITY.to_string(),
         }),
+        ..DatasetDescription::default()
     }
+}
+
+pub(super) const INPUT: Input = Input {
+    identity: IDENTITY,
+    digest: Some(DescriptionDigest([7; 32])),
+    how: Declaration::Stated,
+};
+
+/// Manifests that people have kept are checked against these digests.
+#[test]
+fn the_digest_of_a_description_never_changes() {
+    let with_inputs = DatasetDescription {
+        inputs: vec![INPUT],
+        declared_by: Some("steward".to_owned()),
+        unversioned: true,
+        incomplete: true,
+        salt: Some("00".repeat(16)),
+        ..description()
+    };
+    let digests = [&with_inputs, &description()].map(|it| it.digest(IDENTITY));
+    golden("description-with-inputs", &(with_inputs, digests));
+    let text = serde_json::to_string(&INPUT).unwrap();
+    let (identity, digest) = ("1d".repeat(16), "07".repeat(32));
+    assert_eq!(
+        text,
+        format!(r#"{{"identity":"{identity}","digest":"{digest}","how":"stated"}}"#)
+    );
+    assert_eq!(serde_json::from_str::<Input>(&text).unwrap(), INPUT);
 }
 
 #[test]

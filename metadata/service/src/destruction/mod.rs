@@ -1,6 +1,7 @@
 //! Destructions, and erasures of single records. `steps.rs` has their course.
 
 mod copy_keys;
+mod derived;
 mod doubts;
 mod equal_groups;
 mod equal_tally;

@@ -5,10 +5,12 @@ use messages::metadata::{
     Dataset, DatasetDescription, DatasetIdentity, MetadataError, NameDataset, ParentDataset,
 };
 use metadata_core::errors::report_damaged;
+use metadata_core::random;
 use metadata_state::command::{NameDescribedDataset, NamespaceCommand};
+use metadata_state::feature_level;
 use metadata_state::queries::datasets::{find_dataset, find_parent};
 use metadata_state::store::Store;
-use metadata_state::tables::{DESCRIPTIONS, DROPPED_DATASETS};
+use metadata_state::tables::{DESCRIPTIONS, DROPPED_DATASETS, DescriptionRow};
 use types::id::BucketId;
 
 impl Objects {
@@ -25,6 +27,22 @@ impl Objects {
         let prefix = name.prefix.clone();
         let find = move |store: &Store| find_parent(store, bucket, prefix.as_ref());
         let parent = self.core.read(find).await?.map(|(id, row)| row.shown(id));
+        if self.core.has_reached_level(feature_level::LINEAGE).await? {
+            let keys = (bucket, name.prefix.clone());
+            self.complete_inputs(keys, parent.as_ref(), &mut description)
+                .await?;
+        } else if description.has_lineage() {
+            return Err(MetadataError::LevelTooLow(feature_level::LINEAGE));
+        }
+        if !description.has_lineage() {
+            description.declared_by = None;
+        }
+        description.salt = None;
+        if description != DatasetDescription::default()
+            && self.core.has_reached_level(feature_level::LINEAGE).await?
+        {
+            description.salt = Some(hex::encode(random::<16>()));
+        }
         description.parent = parent.map(|parent| ParentDataset {
             name: parent.name.to_string(),
             identity: parent.shown_identity().to_string(),
@@ -36,6 +54,7 @@ impl Objects {
             name,
             identity,
             kek_version,
+            inputs: description.input_identities(),
             sealed: (!is_empty).then(|| sealer.seal_description(identity, &description)),
         };
         let command = NamespaceCommand::NameDescribedDataset(described);
@@ -58,6 +77,14 @@ impl Objects {
         };
         let found = self.core.read_few(find).await?;
         let (bucket, row) = found.ok_or(MetadataError::NoSuchBucket)?;
+        self.open_description(bucket, row).await
+    }
+
+    pub(super) async fn open_description(
+        &self,
+        bucket: BucketId,
+        row: Option<DescriptionRow>,
+    ) -> Result<DatasetDescription, MetadataError> {
         let Some(row) = row else {
             return Ok(DatasetDescription::default());
         };

@@ -11,6 +11,7 @@ mod encryption;
 mod fence;
 pub(crate) mod fingerprint;
 mod guards;
+mod lineage;
 pub(crate) mod marks;
 mod object_lock;
 pub(crate) mod read;

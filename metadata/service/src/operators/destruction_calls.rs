@@ -177,7 +177,12 @@ impl CallingOperator {
             .destructions
             .search_copies(&target, search, deadline)
             .await?;
+        let derived = match search.is_done() {
+            true => self.server().destructions.derived_from(&target).await?,
+            false => Vec::new(),
+        };
         Ok(CopyPage {
+            derived,
             buckets: search.found(),
             sent: search.sent_buckets.iter().copied().collect(),
             next: (!search.is_done()).then(|| CopyPosition(codec::encode(&search).into())),
@@ -286,6 +291,10 @@ impl CallingOperator {
             .destructions
             .buckets_of_records(number, &findings)
             .await?;
+        let destructions = &self.server().destructions;
+        let derived = destructions
+            .derived_from_findings(number, &findings, &had)
+            .await?;
         copies.extend(
             holders
                 .into_iter()
@@ -336,6 +345,7 @@ impl CallingOperator {
             exports,
             received_from,
             marks,
+            derived,
             signed: self.server().core.log.wall_now().0 / 1000,
         };
         let text = receipt.to_text();

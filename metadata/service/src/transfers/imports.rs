@@ -201,6 +201,7 @@ impl Transfers {
     ) -> Result<(), MetadataError> {
         let kek_version = self.core.bucket_row(transfer.bucket).await?.kek_version;
         let sealer = self.core.bucket_key(transfer.bucket, kek_version).await?;
+        let inputs = contents.description.input_identities();
         let description =
             Some(contents.description).filter(|it| *it != DatasetDescription::default());
         let description =
@@ -210,6 +211,7 @@ impl Transfers {
             created: contents.created,
             kek_version,
             description,
+            inputs,
         })
         .await
         .map(drop)

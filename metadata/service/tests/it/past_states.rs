@@ -149,6 +149,7 @@ impl World {
             created: date(number),
             kek_version: 1,
             description: None,
+            inputs: Vec::new(),
         });
         versions
     }

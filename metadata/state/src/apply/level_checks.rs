@@ -1,12 +1,11 @@
 //! Raises the feature level, and refuses what needs a higher one.
 
 use super::cluster::revoked_operators;
-use super::{ApplyError, ApplyResult};
+use super::{ApplyError, ApplyResult, set_namespace_level};
 use crate::command::RaiseLevel;
 use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
-use crate::tables::NAMESPACE_LEVEL;
 use crate::{feature_level, pairs};
 
 /// Raises the level in both halves. A half that is already there stays as it is.
@@ -21,7 +20,7 @@ pub(super) fn raise(txn: &mut Txn<'_>, raise: RaiseLevel) -> ApplyResult {
         revoked_operators::forget_requests(txn)?;
     }
     if level > feature_level::of_namespace(txn)? {
-        NAMESPACE_LEVEL.put(txn, &(), &level);
+        set_namespace_level(txn, level)?;
     }
     Ok(Reply::Done)
 }

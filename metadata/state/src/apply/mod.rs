@@ -48,6 +48,7 @@ pub use crate::apply::namespace::blobs::repairs::RUNS_PER_WALK;
 pub use crate::apply::namespace::blobs::runs::MAX_RUNS;
 pub use crate::apply::namespace::buckets::closings::MAX_LOCK_CHANGES;
 pub use crate::apply::namespace::buckets::key_rotation::MAX_LIVE_KEKS;
+pub(crate) use crate::apply::namespace::datasets::lineage::set_namespace_level;
 pub use crate::apply::namespace::destruction::deletion_obstacle;
 pub use crate::apply::namespace::objects::uploads::MAX_MANIFEST_ROWS;
 pub(crate) use crate::apply::namespace::objects::uploads::fence_uploads;

@@ -212,6 +212,9 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
                 datasets::name_described(txn, wall, described)
             })
         }
+        NamespaceCommand::NoteInput { bucket, row } => {
+            datasets::lineage::note_input(txn, *bucket, row)
+        }
         NamespaceCommand::Received {
             turn,
             modified,

@@ -217,6 +217,11 @@ pub enum NamespaceCommand {
     DropDataset(DropDataset),
     /// Makes a version of a data set with an identity and a description. Needs level 8.
     NameDescribedDataset(NameDescribedDataset),
+    /// Notes that a data set version is copied into a bucket. Needs level 11.
+    NoteInput {
+        bucket: BucketId,
+        row: crate::tables::CopiedInputRow,
+    },
     /// Begins an upload in a mirror, or makes an object there, in the mirror's present turn. Needs level 8, as the next
     /// two commands.
     Received {
@@ -501,4 +506,7 @@ pub struct NameDescribedDataset {
     /// The description. `None`: it is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes>,
+    /// Those of the description. They count from level 11.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inputs: Vec<DatasetIdentity>,
 }

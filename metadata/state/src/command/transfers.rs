@@ -53,6 +53,9 @@ pub enum TransferCommand {
         created: WallTime,
         kek_version: u32,
         description: Option<Bytes>,
+        /// As in [`super::NameDescribedDataset`].
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        inputs: Vec<DatasetIdentity>,
     },
     Note {
         bucket: BucketId,

@@ -96,13 +96,16 @@ pub fn shown_bucket(rows: &impl Rows, id: BucketId) -> Result<Option<Bucket>, St
         return Ok(Some(row.bucket));
     }
     let found = find_dataset(rows, id)?;
-    Ok(found.map(|FoundDataset { dataset, source }| {
-        let mut bucket = dataset.shown(id).as_bucket(source.bucket);
-        if let Some(of) = &mut bucket.dataset {
-            of.revision = dataset.revision.max(dataset.named);
-        }
-        bucket
-    }))
+    Ok(found.map(|it| version_bucket(id, &it.dataset, it.source.bucket)))
+}
+
+/// A data set version as clients see it. `source` is the bucket that it belongs to.
+pub fn version_bucket(id: BucketId, dataset: &DatasetRow, source: Bucket) -> Bucket {
+    let mut bucket = dataset.shown(id).as_bucket(source);
+    if let Some(of) = &mut bucket.dataset {
+        of.revision = dataset.revision.max(dataset.named);
+    }
+    bucket
 }
 
 /// Whether a data set version is the newest to keep any object that its bucket has lost.

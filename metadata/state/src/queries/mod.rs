@@ -18,6 +18,7 @@ pub mod grants;
 pub mod guards;
 pub mod label_names;
 pub mod lag;
+pub mod lineage;
 pub mod listing;
 pub mod manifest;
 pub mod object_list;

@@ -107,6 +107,8 @@ fn take_names(txn: &mut Txn<'_>, bucket: &mut BucketInRestore) -> Result<(), Sto
         name = BucketName::try_from(format!("restored-{}-{attempt}", id.get()))
             .map_err(|_| StoreError::Damaged)?;
         for (_, dataset) in &mut datasets {
+            // Below feature level 8, it followed from the name.
+            dataset.identity = Some(dataset.shown_identity());
             let number = dataset.name.version_number();
             let renamed = number.and_then(|number| name.of_version(number));
             dataset.name = renamed.ok_or(StoreError::Damaged)?;

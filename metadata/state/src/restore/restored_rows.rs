@@ -40,8 +40,8 @@ use crate::store::txn::Txn;
 use crate::tables::{
     APPROVALS, CARRY_OVERS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, ClusterIdKind, DELETION_HOLD,
     DeletionHoldRow, EXPORT_APPROVALS, GATEWAY_SESSIONS, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS,
-    INCARNATION, INTACT_KEYS, LEASES, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NAMESPACE_LEVEL,
-    NODES, NamespaceIdKind, NodeRow, READMISSION, RECOVERY, REPLIES, RESEAL_WALKS, REVISION,
+    INCARNATION, INTACT_KEYS, LEASES, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NODES,
+    NamespaceIdKind, NodeRow, READMISSION, RECOVERY, REPLIES, RESEAL_WALKS, REVISION,
     SESSION_EXPIRY, SESSIONS, SITES, TOKENS, TrustRow,
 };
 use messages::admin::ServerRole;
@@ -121,7 +121,7 @@ pub fn restore_rows(
     NAMESPACE_INCARNATION.put(txn, &(), &incarnation);
     // An earlier build would issue ids of incarnation 0.
     crate::pairs::set_cluster_level(txn, feature_level::KNOWN)?;
-    NAMESPACE_LEVEL.put(txn, &(), &feature_level::KNOWN);
+    crate::apply::set_namespace_level(txn, feature_level::KNOWN)?;
     let before = id::compose(incarnation, 0, 0).ok_or(RestoreRowsError::Exhausted)?;
     READMISSION.put(txn, &(), &NodeId::new(before));
     let from = wall.0 / 1000 * IDS_PER_SECOND;

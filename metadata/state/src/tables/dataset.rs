@@ -98,6 +98,12 @@ impl DatasetRow {
         is_covered(self.prefix.as_ref(), key)
     }
 
+    /// As [`Dataset::shown_identity`].
+    pub fn shown_identity(&self) -> DatasetIdentity {
+        let derived = || DatasetIdentity::derived(self.name.as_str(), self.created);
+        self.identity.unwrap_or_else(derived)
+    }
+
     /// The version as the service shows it.
     pub fn shown(&self, id: BucketId) -> Dataset {
         Dataset {

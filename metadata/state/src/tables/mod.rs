@@ -21,6 +21,7 @@ mod healing;
 mod key;
 mod key_rotation;
 mod lifecycle;
+mod lineage;
 mod marks;
 mod namespace;
 mod object_lock;
@@ -43,7 +44,7 @@ use messages::certificates::{CertificateRole, KeyDigest};
 use messages::checkup::Part;
 use messages::events::LoggedEvent;
 use messages::healing::RepairPace;
-use messages::metadata::WallTime;
+use messages::metadata::{DatasetIdentity, WallTime};
 use messages::policies::PolicyHolder;
 use messages::shares::{ShareHolder, ShareRule};
 use messages::sites::{ExportApproval, Site};
@@ -82,6 +83,7 @@ pub use key::{
 };
 pub use key_rotation::ResealWalkRow;
 pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk, WalkCounts};
+pub use lineage::{CopiedInputRow, DerivedRow, Folders, HistoryRow, SpanRow};
 pub use marks::{MarkPlace, MarkRow, MarkedDigest, NewMark, ShortTag};
 pub use namespace::{
     BlobRow, BlobRowLocation, BucketIdRow, BucketRow, ClockRow, DeadBlobRow, DeletionHoldRow,
@@ -356,6 +358,23 @@ pub const DROPPED_DATASETS: Table<BucketId, u64> = Table::new(0x70, "dropped dat
 /// Descriptions of data set versions, by bucket and version. An empty description has no row.
 pub const DESCRIPTIONS: Table<(BucketId, BucketId), DescriptionRow> =
     Table::new(0x85, "descriptions");
+/// The data set versions that exist, by identity and id, each with its inputs. Two mirrors may have one version.
+pub const IDENTITIES: Table<(DatasetIdentity, BucketId), Vec<DatasetIdentity>> =
+    Table::new(0xa2, "identities");
+/// By an input, the version that was made from it, and the bucket of that version. The rows stay, so that a removed version
+/// still leads to its descendants.
+pub const DERIVED: Table<(DatasetIdentity, DatasetIdentity, BucketId), DerivedRow> =
+    Table::new(0xa3, "derived");
+/// The data set versions that buckets have or had, by the revision that they show.
+pub const VERSION_HISTORY: Table<(BucketId, u64), HistoryRow> = Table::new(0xa4, "version history");
+/// What forks and imports have copied into buckets.
+pub const COPIED_INPUTS: Table<(BucketId, DatasetIdentity), CopiedInputRow> =
+    Table::new(0xa5, "copied inputs");
+/// The keys that show the record of a run, so that naming a version needs no listing.
+pub const RUN_RECORDS: Table<(BucketId, ObjectKey), ()> = Table::new(0xa6, "run records");
+/// Erased object versions, by bucket and destruction.
+pub const ERASED_SPANS: Table<(BucketId, u64, VersionId), SpanRow> =
+    Table::new(0xa7, "erased spans");
 /// What guarded an object version when its bucket lost it, if a kept head may say otherwise.
 pub const LAST_GUARDS: Table<VersionId, GuardsRow> = Table::new(0x74, "last guards");
 /// Buckets that got another label while uploads into them were under way.
@@ -504,14 +523,31 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// # Errors
     /// When the store is broken.
     pub(crate) fn clear(&self, txn: &mut Txn<'_>) -> Result<(), StoreError> {
-        let keys: Vec<Vec<u8>> = self
-            .scan(txn, &[])
-            .map(|row| row.map(|(key, _)| key))
-            .collect::<Result<_, _>>()?;
-        for key in keys {
+        self.clear_some(txn, &[], usize::MAX).map(drop)
+    }
+
+    /// Removes the first rows whose keys begin with `prefix`. Returns whether there were any.
+    pub(crate) fn clear_some(
+        &self,
+        txn: &mut Txn<'_>,
+        prefix: &[u8],
+        most: usize,
+    ) -> Result<bool, StoreError> {
+        let keys = self.scan(txn, prefix).map(|row| row.map(|(key, _)| key));
+        let keys: Vec<Vec<u8>> = keys.take(most).collect::<Result<_, _>>()?;
+        for key in &keys {
             txn.delete([&[self.prefix], &key[..]].concat());
         }
-        Ok(())
+        Ok(!keys.is_empty())
+    }
+
+    /// Whether the key of any row begins with `prefix`.
+    pub(crate) fn has_any(&self, rows: &impl Rows, prefix: &[u8]) -> Result<bool, StoreError> {
+        Ok(self
+            .scan_encoded(rows, prefix)
+            .next()
+            .transpose()?
+            .is_some())
     }
 
     /// The rows whose keys, less the table's byte, begin with `prefix`, in order, with their keys.

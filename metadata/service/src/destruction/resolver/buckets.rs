@@ -3,6 +3,7 @@
 use messages::metadata::{Bucket, MetadataError};
 use messages::resolution::NamedBucket;
 use metadata_core::Core;
+use metadata_state::queries::lineage::Reader;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{BucketId, BucketName, Label};
@@ -19,6 +20,8 @@ pub(in crate::destruction) struct Steward {
 
 pub(super) struct KnownBuckets {
     pub(super) steward: Option<Steward>,
+    /// The steward's tenant and label.
+    pub(super) reader: Option<Reader>,
     by_id: BTreeMap<BucketId, Arc<Bucket>>,
     /// Only those that may be listed.
     by_name: BTreeMap<BucketName, Vec<BucketId>>,
@@ -28,13 +31,17 @@ impl KnownBuckets {
     pub(super) async fn read(core: &Core, steward: Option<Steward>) -> Result<Self, MetadataError> {
         let all = core.all_buckets().await?.into_iter();
         let mut by_id = BTreeMap::from_iter(all.map(|it| (it.id, it)));
+        let mut reader = None;
         if let Some(steward) = &steward {
             let own = by_id.get(&steward.bucket);
             let tenant = own.ok_or(MetadataError::NoSuchBucket)?.tenant;
             by_id.retain(|_, it| it.tenant == tenant && steward.label.dominates(&it.label));
+            let label = steward.label.clone();
+            reader = Some(Reader { tenant, label });
         }
         let mut known = Self {
             steward,
+            reader,
             by_id,
             by_name: BTreeMap::new(),
         };

@@ -1,7 +1,7 @@
 //! Resolves a takedown: the object versions that operators approve, and every name that then goes or stays.
 //!
 //! ```text
-//! keys and folders --> sums --> copies --> equal objects and similar keys
+//! keys and folders --> sums --> copies --> equal objects and similar keys --> derived versions
 //!                                 ^                 |
 //!                                 `--- if added ----'
 //! ```
@@ -54,7 +54,7 @@ struct Resolver {
     origins: Vec<Origin>,
     /// By object version and member.
     names: BTreeMap<VersionId, BTreeMap<Option<String>, ResolvedName>>,
-    /// The lines that have led to no object version.
+    /// The lines that have led to no object version, and derived versions.
     unfound: Vec<ResolvedName>,
     unfollowed: Vec<copies::Unfollowed>,
     /// Object versions whose equals are not sought yet, each with its origin.
@@ -127,6 +127,7 @@ async fn resolve(
     loop {
         resolver.follow_copies().await?;
         if !resolver.add_related(is_first_round).await? {
+            resolver.name_derived().await?;
             return Ok(resolver.finish(is_from_file));
         }
         is_first_round = false;
@@ -213,6 +214,33 @@ impl Resolver {
         let members = self.names.get(&version);
         let has = |member| members?.get(&member).filter(|it| it.fate <= Fate::Locked);
         has(None).or_else(|| has(member.cloned())).is_some()
+    }
+
+    /// A steward learns only that there is one in a bucket of somebody else.
+    async fn name_derived(&mut self) -> Result<(), MetadataError> {
+        let mut stored = BTreeSet::new();
+        for (record, versions) in &self.records {
+            let key = (record.bucket, record.key.clone());
+            stored.extend(versions.iter().map(|it| (key.clone(), *it)));
+        }
+        for (version, members) in &self.names {
+            for it in members.values().filter(|it| it.fate <= Fate::Locked) {
+                stored.extend(it.id.zip(it.key.clone()).map(|key| (key, *version)));
+            }
+        }
+        let reader = self.buckets.reader.clone();
+        for it in self
+            .destructions
+            .derived(reader, stored, Vec::new())
+            .await?
+        {
+            self.unfound.push(ResolvedName {
+                bucket: self.buckets.may_list(it.bucket).then_some(it.name),
+                id: Some(it.bucket),
+                ..ResolvedName::new(Fate::Derived)
+            });
+        }
+        Ok(())
     }
 
     fn finish(mut self, is_from_file: bool) -> Resolution {

@@ -7,15 +7,20 @@ use crate::service::Gateway;
 use crate::versions::{NAMES, committed};
 use messages::MetadataService;
 use messages::destruction::{DeletionPlan, DestructionTarget};
-use messages::metadata::{CopySource, NameDataset};
+use messages::metadata::{
+    CopySource, DatasetDescription, DatasetIdentity, Declaration, DropDataset, Input, NameDataset,
+    Relation,
+};
 use messages::records::RecordState;
 use messages::resolution::{
-    ListLine, ListableBucket, NamedBucket, Names, Purpose, ResolveStep, Resolved, ResolvedName,
+    Fate, ListLine, ListableBucket, NamedBucket, Names, Purpose, ResolveStep, Resolved,
+    ResolvedName,
 };
 use metadata_state::queries::deletion_plan::count_page;
 use metadata_state::queries::erasure::equals::{Wanted, candidates};
 use metadata_state::queries::erasure::key_timeline::{KeyTimeline, NumberedDatasets};
 use metadata_state::queries::erasure::record_versions::{add_datasets, record_versions};
+use metadata_state::queries::lineage::Holders;
 use proptest::prelude::*;
 use strongroom_metadata::Reply;
 use strongroom_metadata::command::{Command, NamespaceCommand};
@@ -197,6 +202,77 @@ async fn more_versions_add_no_rows_for_each_record() {
     assert_eq!(erased, 40);
     // Other jobs read the versions meanwhile.
     assert!(with_many <= with_few + 20 * 100, "{with_few}, {with_many}");
+}
+
+/// A takedown names what was made from the versions with its record, also from a removed one, and no version is missed in a
+/// long chain. Afterwards the ancestors count the erasure.
+#[tokio::test(start_paused = true)]
+async fn a_takedown_names_derived_versions() {
+    const CHAIN: u32 = 300;
+    let mut corpus = Corpus::new(2, 2).await;
+    let (bucket, label) = (corpus.gateway.bucket.id, Label::default);
+    let versions = corpus.gateway.server.datasets(bucket).await.unwrap();
+    let (removed, kept) = (&versions[0], &versions[1]);
+    let (mut inputs, mut last) = (vec![removed.shown_identity()], bucket);
+    for number in 3..3 + CHAIN {
+        // No record has this prefix.
+        let name = NameDataset {
+            request: corpus.gateway.request(),
+            bucket,
+            number,
+            prefix: Some(key("model/")),
+        };
+        if number == 2 + CHAIN {
+            inputs.push(kept.shown_identity());
+        }
+        let input = |identity| Input {
+            identity,
+            digest: None,
+            how: Declaration::Run,
+        };
+        let description = DatasetDescription {
+            inputs: inputs.into_iter().map(input).collect(),
+            ..DatasetDescription::default()
+        };
+        let identity = DatasetIdentity(u128::from(number).to_be_bytes());
+        let made = corpus
+            .gateway
+            .server
+            .name_described_dataset(name, identity, description);
+        (inputs, last) = (vec![identity], made.await.unwrap().id);
+    }
+    let removal = DropDataset {
+        request: corpus.gateway.request(),
+        bucket: removed.id,
+    };
+    corpus.gateway.server.drop_dataset(removal).await.unwrap();
+    let derived = async || {
+        let names = corpus.preview().await.0.into_iter();
+        names
+            .filter(|it| it.fate == Fate::Derived && it.bucket.is_some())
+            .count()
+    };
+    assert_eq!(derived().await, CHAIN as usize);
+
+    assert_eq!(corpus.erase(1).await.0, 1);
+    let store = corpus.gateway.store();
+    let mut erased = Holders::default();
+    let destruction = number(&corpus.gateway.server.memory_log().0);
+    erased.add_erased(store, bucket, Some(destruction)).unwrap();
+    let expected = [removed, kept].map(|it| it.shown_identity());
+    assert_eq!(erased.identities(), expected.into());
+
+    let ancestors = corpus
+        .gateway
+        .server
+        .relatives(last, label(), Relation::Ancestors);
+    let ancestors = ancestors.await.unwrap().versions;
+    assert_eq!(ancestors.len(), CHAIN as usize);
+    let erasures = ancestors.iter().filter(|it| it.erasures > 0);
+    assert_eq!(
+        Vec::from_iter(erasures.map(|it| (it.version.id, it.erasures))),
+        [(kept.id, 1)]
+    );
 }
 
 /// The erasure of a copy does not look at the other copies in the queue.

@@ -7,11 +7,16 @@ use bytes::Bytes;
 use messages::metadata::{
     Dataset, DatasetIdentity, DatasetObjects, DropDataset, NameDataset, WallTime,
 };
+use messages::metadata::{Declaration, DescriptionDigest, Input};
 use strongroom_metadata::command::{
     NameDescribedDataset, NamespaceCommand, ResealRows, ResealedRow,
 };
 use strongroom_metadata::request_digest::RequestDigest;
 use strongroom_metadata::tables::*;
+use strongroom_metadata::tables::{
+    COPIED_INPUTS, CopiedInputRow, DERIVED, DerivedRow, ERASED_SPANS, Folders, HistoryRow,
+    IDENTITIES, RUN_RECORDS, SpanRow, VERSION_HISTORY,
+};
 use strongroom_metadata::{Refusal, Reply};
 use types::id::{BucketId, VersionId};
 
@@ -65,13 +70,33 @@ fn description() -> DescriptionRow {
     }
 }
 
+fn folders() -> Folders {
+    Folders::of(BUCKET, Some(&"train/de/1".to_owned().try_into().unwrap()))
+}
+
+fn copied_input() -> CopiedInputRow {
+    let input = Input {
+        identity: IDENTITY,
+        digest: Some(DescriptionDigest([7; 32])),
+        how: Declaration::Copied,
+    };
+    let folders = folders();
+    CopiedInputRow { input, folders }
+}
+
 fn description_commands() -> Vec<(&'static str, NamespaceCommand)> {
     let described = NameDescribedDataset {
         name: name(None),
         identity: IDENTITY,
         kek_version: 2,
         sealed: Some(description().sealed),
+        inputs: Vec::new(),
     };
+    let with_inputs = NameDescribedDataset {
+        inputs: vec![IDENTITY],
+        ..described.clone()
+    };
+    let (bucket, row) = (BUCKET, copied_input());
     let now = SealedRow::Description {
         dataset: VERSION,
         row: description(),
@@ -86,6 +111,11 @@ fn description_commands() -> Vec<(&'static str, NamespaceCommand)> {
             "name described dataset",
             NamespaceCommand::NameDescribedDataset(described),
         ),
+        (
+            "name dataset with inputs",
+            NamespaceCommand::NameDescribedDataset(with_inputs),
+        ),
+        ("note input", NamespaceCommand::NoteInput { bucket, row }),
         ("reseal description", NamespaceCommand::Reseal(reseal)),
     ]
 }
@@ -193,6 +223,36 @@ pub(super) fn rows(golden: &mut Samples) {
         &(BUCKET, VERSION),
         &description(),
     );
+    golden.check_row(
+        "identity",
+        &IDENTITIES,
+        &(IDENTITY, VERSION),
+        &vec![IDENTITY],
+    );
+    let derived = DerivedRow {
+        tenant: types::TenantId::new(3),
+        label: types::Label::default(),
+    };
+    golden.check_row("derived", &DERIVED, &(IDENTITY, IDENTITY, BUCKET), &derived);
+    let former = HistoryRow {
+        identity: IDENTITY,
+        folders: folders(),
+    };
+    golden.check_row("version history", &VERSION_HISTORY, &(BUCKET, 72), &former);
+    golden.check_row(
+        "copied input",
+        &COPIED_INPUTS,
+        &(BUCKET, IDENTITY),
+        &copied_input(),
+    );
+    let record = "run/.srinputs".to_owned().try_into().unwrap();
+    golden.check_row("run record", &RUN_RECORDS, &(BUCKET, record), &());
+    let span = SpanRow {
+        revisions: vec![3..72, 80..81],
+        folders: folders(),
+    };
+    let at = (BUCKET, 31, types::VersionId::new([9; 16]));
+    golden.check_row("erased span", &ERASED_SPANS, &at, &span);
     let named = NamedRevisionRow {
         dataset: VERSION,
         prefix: None,

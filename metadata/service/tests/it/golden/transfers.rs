@@ -201,6 +201,7 @@ fn transfer_commands() -> Vec<(&'static str, TransferCommand)> {
         created: DATE,
         kek_version: 1,
         description: Some(sealed()),
+        inputs: Vec::new(),
     };
     let note = |from, to| T::Note {
         bucket,

@@ -15,6 +15,7 @@ use messages::metadata::{
     LookupRange, MetadataError, MirrorChange, MirrorStage, Session, SetBucketSetting,
     SetBucketTags, SetTags, SetVersioning, Tags, Versioning, WantedExport, WriteCondition,
 };
+use messages::metadata::{DatasetIdentity, Declaration, Input, Relation};
 use messages::resolution::{Purpose, ResolveStep};
 use messages::usage::{QuotaChange, QuotaCheck, QuotaHolder};
 use messages::{AccountService, AdminService, LabelNames, MetadataService, UsageService};
@@ -228,6 +229,11 @@ async fn all_about(
         with_related: false,
     });
     let preview = remote.preview_takedown(bucket, Label::default(), Vec::new(), begin);
+    let input = Input {
+        identity: DatasetIdentity([1; 16]),
+        digest: None,
+        how: Declaration::Copied,
+    };
     let removal = remote.change_mirror(bucket, key.clone(), 1, MirrorChange::Remove);
     let quota = remote.set_quota(QuotaHolder::Bucket(bucket), QuotaChange::default());
     vec![
@@ -243,6 +249,13 @@ async fn all_about(
         told(remote.set_versioning(set_versioning).await),
         told(remote.release_bucket(bucket).await),
         told(remote.selected_datasets(bucket, vec![bucket]).await),
+        told(remote.run_records(bucket, String::new()).await),
+        told(remote.note_input(bucket, None, input).await),
+        told(
+            remote
+                .relatives(bucket, Label::default(), Relation::Descendants)
+                .await,
+        ),
         told(remote.stage_dataset(bucket).await),
         told(remote.unstage_dataset(bucket).await),
         told(remote.dataset_staging(bucket).await),

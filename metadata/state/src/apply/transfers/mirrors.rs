@@ -283,7 +283,7 @@ pub(super) fn publish(
     created: WallTime,
     transfer: &IncomingTransfer,
     kek_version: u32,
-    sealed: Option<Bytes>,
+    (sealed, inputs): (Option<Bytes>, Vec<messages::metadata::DatasetIdentity>),
 ) -> ApplyResult {
     let Admitted {
         site,
@@ -322,6 +322,7 @@ pub(super) fn publish(
         identity: record.identity,
         kek_version,
         sealed,
+        inputs,
     };
     let id = named_id(datasets::name_described(txn, created, &described)?)?;
     let kept_until_ms = cluster_time_ms(txn)?.saturating_add(site.keep_ms);

@@ -57,7 +57,14 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &TransferCommand
             created,
             kek_version,
             description,
-        } => mirrors::publish(txn, *created, transfer, *kek_version, description.clone()),
+            inputs,
+        } => mirrors::publish(
+            txn,
+            *created,
+            transfer,
+            *kek_version,
+            (description.clone(), inputs.clone()),
+        ),
         TransferCommand::Note {
             bucket,
             turn,

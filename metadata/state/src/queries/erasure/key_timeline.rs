@@ -77,7 +77,10 @@ impl<'k> KeyTimeline<'k> {
         span.contains(&revision).then_some(*version)
     }
 
-    fn spans_of(&self, version: VersionId) -> impl DoubleEndedIterator<Item = &Range<u64>> {
+    pub(crate) fn spans_of(
+        &self,
+        version: VersionId,
+    ) -> impl DoubleEndedIterator<Item = &Range<u64>> {
         let own = self.spans.iter().filter(move |it| it.1 == version);
         own.map(|(span, _)| span)
     }

@@ -15,6 +15,7 @@
 
 pub(super) mod changes;
 pub(super) mod kept_heads;
+pub(crate) mod lineage;
 pub(in crate::apply) mod past_states;
 
 use super::blobs::writable_bucket;
@@ -32,8 +33,8 @@ use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     AUTOMATIC, BUCKET_NAMES, BUCKETS, DATASETS, DESCRIPTIONS, DROPPED_DATASETS, DatasetRow,
-    Descending, DescriptionRow, INHERITED, KEPT_BY, KEPT_HEADS, LAST_GUARDS, NAMED_REVISIONS,
-    NamedRevisionRow, NamespaceIdKind, TableKey, VERSION_IDS, VersionRow,
+    Descending, DescriptionRow, IDENTITIES, INHERITED, KEPT_BY, KEPT_HEADS, LAST_GUARDS,
+    NAMED_REVISIONS, NamedRevisionRow, NamespaceIdKind, TableKey, VERSION_IDS, VersionRow,
 };
 use kept_heads::add_to;
 use messages::metadata::{DatasetIdentity, DatasetObjects, NameDataset, WallTime};
@@ -56,6 +57,7 @@ pub(in crate::apply) fn name_described(
     if let (Reply::Dataset(dataset), Some(sealed)) = (&reply, described.sealed.clone()) {
         let row = DescriptionRow { identity, sealed };
         DESCRIPTIONS.put(txn, &(bucket, dataset.id), &row);
+        lineage::set_inputs(txn, bucket, dataset, &described.inputs)?;
     }
     Ok(reply)
 }
@@ -101,7 +103,7 @@ pub(in crate::apply) fn name(
         left_out: 0,
         named: 0,
     };
-    put(txn, id, &dataset, &source.bucket.label);
+    put(txn, id, &dataset, &source.bucket.label)?;
     source.named = revision;
     BUCKETS.put(txn, &name.bucket, &source);
     Ok(Reply::Dataset(dataset.shown(id)))
@@ -117,7 +119,7 @@ pub(super) fn insert(txn: &mut Txn<'_>, dataset: &DatasetRow) -> Result<BucketId
     if feature_level::of_namespace(txn)? >= feature_level::NAMING_REVISIONS {
         dataset.named = revision;
     }
-    put(txn, id, &dataset, &label);
+    put(txn, id, &dataset, &label)?;
     Ok(id)
 }
 
@@ -129,16 +131,25 @@ pub(in crate::apply) fn rename(
 ) -> Result<BucketId, ApplyError> {
     let old = DATASETS.get(txn, &id)?.ok_or(Refusal::NoSuchBucket)?;
     let source = BUCKETS.get(txn, &old.source)?.ok_or(StoreError::Damaged)?;
+    let inputs = IDENTITIES.get(txn, &(old.shown_identity(), id))?;
     let renamed = DatasetRow {
         name: (source.bucket.name.of_version(number)).ok_or(Refusal::NameReserved)?,
         own: DatasetObjects::default(),
         ..old
     };
     unname(txn, id)?;
-    insert(txn, &renamed)
+    let id = insert(txn, &renamed)?;
+    let inputs = inputs.unwrap_or_default();
+    lineage::set_inputs(txn, renamed.source, &renamed.shown(id), &inputs)?;
+    Ok(id)
 }
 
-fn put(txn: &mut Txn<'_>, id: BucketId, dataset: &DatasetRow, label: &Label) {
+fn put(
+    txn: &mut Txn<'_>,
+    id: BucketId,
+    dataset: &DatasetRow,
+    label: &Label,
+) -> Result<(), StoreError> {
     let named = NamedRevisionRow {
         dataset: id,
         prefix: dataset.prefix.clone(),
@@ -146,6 +157,7 @@ fn put(txn: &mut Txn<'_>, id: BucketId, dataset: &DatasetRow, label: &Label) {
     DATASETS.put(txn, &id, dataset);
     NAMED_REVISIONS.put(txn, &(dataset.source, Descending(dataset.revision)), &named);
     BUCKET_NAMES.put(txn, &(dataset.name.clone(), label.digest()), &id);
+    lineage::add_version(txn, id, dataset)
 }
 
 pub(in crate::apply) fn drop(txn: &mut Txn<'_>, id: BucketId) -> ApplyResult {
@@ -168,6 +180,7 @@ fn unname(txn: &mut Txn<'_>, id: BucketId) -> Result<BucketId, ApplyError> {
     let source = BUCKETS.get(txn, &dataset.source)?;
     let label = source.ok_or(StoreError::Damaged)?.bucket.label;
     NAMED_REVISIONS.delete(txn, &(dataset.source, Descending(dataset.revision)));
+    lineage::remove_version(txn, id, &dataset)?;
     BUCKET_NAMES.delete(txn, &(dataset.name, label.digest()));
     if DESCRIPTIONS.contains(txn, &(dataset.source, id))? {
         DESCRIPTIONS.delete(txn, &(dataset.source, id));

@@ -15,6 +15,7 @@ pub(in crate::apply) mod marks;
 pub(in crate::apply) mod queue;
 mod replace;
 
+use super::datasets::lineage;
 use super::object_lock;
 use super::versions::commands as version_commands;
 use crate::apply::{ApplyError, ApplyResult, transfers};
@@ -83,6 +84,8 @@ pub(in crate::apply) fn replace(txn: &mut Txn<'_>, command: &ReplaceVersion) -> 
         BUCKETS.put(txn, &command.bucket, &bucket);
     }
     if !command.keeps_bytes {
+        let key = (command.bucket, command.key.clone());
+        lineage::note_erasure(txn, (due.at.0, command.old), &key, command.new)?;
         transfers::exports::outdate(txn, command.bucket, &command.key, command.new)?;
     }
     if due.member.is_some() {
@@ -158,6 +161,7 @@ fn remove(txn: &mut Txn<'_>, object: HashedObject, version: VersionId) -> Result
     let removable = object_lock::check_removal(txn, found.ok_or(TransferRefusal::NotDue)?, false)?;
     let bucket = BUCKETS.get(txn, &key.0)?.ok_or(Refusal::NoSuchBucket)?;
 
+    lineage::note_erasure(txn, (row.at.0, version), &key, version)?;
     version_commands::remove(txn, bucket.named, removable)?;
     remove_lone_markers(txn, bucket.named, &key)?;
     if find_object(txn, &key, version)?.is_none() {

@@ -6,6 +6,7 @@
 
 use super::{check_expected_version, copy_records};
 use crate::apply::namespace::blobs::{self, MAX_COMMIT_ROWS, NewBlob};
+use crate::apply::namespace::datasets::lineage;
 use crate::apply::namespace::destruction::losses;
 use crate::apply::namespace::erasure::marks;
 use crate::apply::namespace::versions::{self, VersionRules};
@@ -307,7 +308,10 @@ pub(in crate::apply) fn clear_bucket(txn: &mut Txn<'_>, bucket: BucketId) -> App
         abort_fenced(txn, bucket)?;
         return Ok(Reply::Done);
     }
-    if !marks::clear(txn, bucket)? && abort_next(txn, &bucket.bytes())? {
+    if !marks::clear(txn, bucket)?
+        && !lineage::clear(txn, bucket)?
+        && abort_next(txn, &bucket.bytes())?
+    {
         DELETED_BUCKETS.delete(txn, &bucket);
     }
     Ok(Reply::Done)
@@ -372,7 +376,7 @@ pub(in crate::apply) fn mark_bucket_deleted(
     bucket: BucketId,
 ) -> Result<(), StoreError> {
     let first = UPLOADS.scan(txn, &bucket.bytes()).next().transpose()?;
-    if first.is_some() || marks::has_any(txn, bucket)? {
+    if first.is_some() || marks::has_any(txn, bucket)? || lineage::has_any(txn, bucket)? {
         DELETED_BUCKETS.put(txn, &bucket, &());
     }
     Ok(())

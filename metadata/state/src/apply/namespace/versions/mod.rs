@@ -21,7 +21,7 @@ pub(super) mod commands;
 pub(super) mod past_versions;
 
 use super::buckets::closings;
-use super::datasets::{changes, kept_heads};
+use super::datasets::{changes, kept_heads, lineage};
 use super::destruction::losses;
 use super::object_lock::RemovableVersion;
 use super::{blobs, tags};
@@ -64,7 +64,10 @@ pub(in crate::apply) fn set_head(
 ) {
     match new {
         Some(head) => HEADS.put(txn, key, head),
-        None => HEADS.delete(txn, key),
+        None => {
+            HEADS.delete(txn, key);
+            lineage::note_hidden(txn, key);
+        }
     }
 }
 
@@ -76,6 +79,7 @@ pub(in crate::apply) fn show(
     head: &HeadRow,
 ) -> Result<(), StoreError> {
     set_head(txn, key, Some(head));
+    lineage::note_shown(txn, key)?;
     changes::note_arrival(txn, named, key, head)
 }
 
