@@ -191,6 +191,9 @@ def versions(c: Cluster, turn: int) -> None:
     c.s3("ListDatasetVersions", "GET /corpus?dataset", each=True)
     old = "/corpus?dataset=v45"
     c.s3("GetDatasetDescription", f"GET {old}&description")
+    c.s3("GetDatasetLineage", f"GET {old}&lineage")
+    copied = {"identity": f"{turn:032x}", "how": "copied"}
+    c.s3("PutDatasetInput", "POST /corpus?dataset&input", json.dumps(copied))
     c.s3("GetDatasetManifest", f"GET {old}&manifest")
     c.s3("GetDatasetProof", f"GET {old}&proof")
     c.s3("CompareDatasetVersions", f"GET {old}&since=v44")

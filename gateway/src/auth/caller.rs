@@ -263,6 +263,14 @@ impl Requester {
         }
     }
 
+    /// The person, or else the user or the role.
+    pub(crate) fn display_name(&self) -> String {
+        match self {
+            Self::User(caller) => caller.person().unwrap_or(caller.name()).to_owned(),
+            Self::Anonymous => "anonymous".to_owned(),
+        }
+    }
+
     /// What labels and tenants allow with a bucket.
     pub(crate) fn clearance(&self, bucket: &Bucket) -> Clearance {
         match self {

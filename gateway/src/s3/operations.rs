@@ -74,6 +74,8 @@ static OPERATIONS: &[Operation] = operations! {
     CompareDatasetVersions      GET    Bucket  ["dataset", "since"]             dataset::compare();
     GetDatasetManifest          GET    Bucket  ["dataset", "manifest"]          dataset::manifest();
     GetDatasetDescription       GET    Bucket  ["dataset", "description"]       dataset::description();
+    GetDatasetLineage           GET    Bucket  ["dataset", "lineage"]           dataset::lineage::get();
+    PutDatasetInput             POST   Bucket  ["dataset", "input"]             dataset::inputs::note(body);
     GetDatasetStaging           GET    Bucket  ["dataset", "stage"]             dataset::staging::get();
     StageDatasetVersion         POST   Bucket  ["dataset", "stage"]             dataset::staging::stage();
     UnstageDatasetVersion       POST   Bucket  ["dataset", "unstage"]           dataset::staging::unstage();

@@ -33,6 +33,7 @@ mod iam_cost;
 mod label;
 mod large_machine;
 mod lifecycle;
+mod lineage;
 mod listing;
 mod memory_log;
 mod metadata;

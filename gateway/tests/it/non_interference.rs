@@ -8,6 +8,7 @@ use crate::wire::{Ask, Reply, ask};
 use ca::{Authority, Identity, Role};
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
+use serde_json::json;
 use std::collections::BTreeSet;
 use types::{ClusterId, Label, NodeId};
 
@@ -26,7 +27,7 @@ const ID_ELEMENTS: [&str; 5] = [
     "ID",
     "AccessKeyId",
 ];
-const OPERATIONS: usize = 38;
+const OPERATIONS: usize = 41;
 
 /// One request of a trace.
 #[derive(Clone, Debug)]
@@ -83,6 +84,7 @@ impl Observer {
         // Inline, and on disks.
         let body = vec![b'x'; [10, 5000][pick % 2] + pick];
         let source = format!("/{}/a", BUCKETS[pick % 2]);
+        let input = format!("{}--v1", BUCKETS[pick % 2]);
         let request = match step.operation {
             0..=2 => ask("PUT", &of_bucket),
             3 => ask("DELETE", &of_bucket),
@@ -123,7 +125,10 @@ impl Observer {
             35 => on_bucket("POST", "near", "")
                 .header("x-strongroom-missing", "mark")
                 .body(r#"{"bucket":"plans","key":"large"}"#),
-            36 => iam(key, &[("Action", "CreateAccessKey")]),
+            36 => on_bucket("PUT", "dataset", "v2").body(json!({ "from": [input] }).to_string()),
+            37 => on_bucket("GET", "dataset", ["", "v1", "v2"][pick % 3]).query("lineage", ""),
+            38 => on_bucket("GET", "dataset", "v2").query("description", ""),
+            39 => iam(key, &[("Action", "CreateAccessKey")]),
             _ => iam(
                 key,
                 &[
@@ -152,8 +157,8 @@ impl Observer {
             text = signed.to_owned();
         }
         let ids = ID_ELEMENTS.iter().flat_map(|name| reply.all(name));
-        let identities = [r#""identity":""#, r#""pin":""#].into_iter();
-        let identities = identities.flat_map(|field| text.split(field).skip(1));
+        let fields = ["identity", "pin", "digest", "salt"].map(|it| format!(r#""{it}":""#));
+        let identities = fields.iter().flat_map(|it| text.split(it.as_str()).skip(1));
         let identities = identities.filter_map(|rest| rest.split('"').next());
         let headers = ["x-amz-version-id", "x-strongroom-dataset-identity"];
         let others = identities.chain(headers.into_iter().filter_map(|name| reply.header(name)));

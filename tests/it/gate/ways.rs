@@ -59,6 +59,8 @@ pub(super) const READS: &[Way] = &[
     way("ListDatasetVersions",     "LAP.....", "GET /{b}?dataset").shows("--v1"),
     way("GetDatasetManifest",      "LAP.....", "GET /{b}?dataset=v1&manifest").shows("shut/a"),
     way("GetDatasetDescription",   "LAP.....", "GET /{b}?dataset=v1&description").shows("a secret card"),
+    way("GetDatasetLineage",       "LAP.....", "GET /{b}?dataset=v1&lineage").shows("descendants"),
+    way("GetDatasetLineage",       "LAP.....", "GET /{b}?dataset&lineage").shows("descendants"),
     way("CompareDatasetVersions",  "LAP.....", "GET /{b}?dataset=v2&since=v1").shows("shut/b"),
     way("CompareDatasetVersions",  "LAP.....", "GET /{b}?dataset=v2&since=v1&order=any").shows("shut/b"),
 
@@ -129,6 +131,8 @@ pub(super) const CHANGES: &[Way] = &[
     way("StageDatasetVersion",     "LA......", "POST /{b}?dataset=v1&stage").shows("bytes_moved"),
     way("GetDatasetStaging",       "LA......", "GET /{b}?dataset=v1&stage").shows("bytes_moved").unrecorded(),
     way("UnstageDatasetVersion",   "LA......", "POST /{b}?dataset=v1&unstage").shows("not_staged"),
+    way("PutDatasetInput",         "LAP.....", "POST /{b}?dataset&input&prefix=shut/")
+        .body(r#"{"identity":"1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d","how":"copied"}"#),
     way("PutDatasetVersion",       "LA......", "PUT /{b}?dataset=v3"),
     way("DeleteDatasetVersion",    "LA......", "DELETE /{b}?dataset=v2"),
 ];

@@ -2,6 +2,7 @@
 //!
 //! Each object is copied as by CopyObject, with the same permissions. Large ones share their data with the version.
 
+use super::inputs::input_of;
 use crate::auth::action::{GET_OBJECT, PUT_OBJECT};
 use crate::s3::call::Call;
 use crate::s3::copy::copy_object::copy_to_bucket;
@@ -10,7 +11,7 @@ use crate::s3::gate::{Access, Listing, Object, Permit, SeenBucket};
 use crate::s3::protocol::error::{ERASED, RECORD_ERASED, ToS3};
 use crate::s3::protocol::response::{self, Response};
 use futures::{StreamExt, stream};
-use messages::metadata::ListEntry;
+use messages::metadata::{Declaration, LINEAGE_LEVEL, ListEntry};
 use s3s::S3Result;
 use serde_json::json;
 use std::sync::Arc;
@@ -37,6 +38,15 @@ pub(super) async fn copy_page(
         .map_err(ToS3::to_s3)?;
     let keys: Vec<ObjectKey> = page.entries.into_iter().filter_map(key).collect();
     call.gate.meter().count_items(keys.len());
+    if let Some(first) = keys.first()
+        && names.has_feature_level(LINEAGE_LEVEL).await?
+    {
+        // Before any copy, so that an interruption leaves none without it.
+        let access = Access::new(PUT_OBJECT, Object::current(first.clone()));
+        let permit = call.gate.permit_item(&target, access).await?;
+        let input = input_of(names, Declaration::Copied).await?;
+        permit.note_input(common_folder(&keys), input).await?;
+    }
     let next = keys.last().filter(|_| page.truncated).cloned();
     let copies = stream::iter(keys).map(|key| async {
         let source = call
@@ -55,6 +65,17 @@ pub(super) async fn copy_page(
     Ok(response::json(
         &json!({ "copied": copied, "erased": all - copied, "next": next.as_ref().map(ObjectKey::as_str) }),
     ))
+}
+
+/// The innermost folder that has all of these sorted keys.
+fn common_folder(keys: &[ObjectKey]) -> Option<ObjectKey> {
+    let (first, last) = (keys.first()?.as_str(), keys.last()?.as_str());
+    let mut folders = first.rmatch_indices('/').map(|(at, _)| &first[..=at]);
+    folders
+        .find(|it| last.starts_with(it))?
+        .to_owned()
+        .try_into()
+        .ok()
 }
 
 fn key(entry: ListEntry) -> Option<ObjectKey> {

@@ -5,7 +5,9 @@
 //! GET    /corpus?dataset                      lists the versions
 //! GET    /corpus?dataset=v4&since=v3          says what has changed from version 3 to 4
 //! GET    /corpus?dataset=v4&manifest          lists its objects, signed by a metadata server
-//! GET    /corpus?dataset=v4&description       returns its identity, card, source and parent
+//! GET    /corpus?dataset=v4&description       returns its identity, card, source, parent and inputs
+//! GET    /corpus?dataset=v4&lineage           returns its ancestors and its descendants
+//! POST   /corpus?dataset&input                notes an input of later versions
 //! POST   /corpus?dataset=v4&fork=other        copies its objects into the bucket `other`
 //! POST   /corpus?dataset=v4&stage             brings it to flash; `unstage` lets it go back
 //! GET    /corpus?dataset=v4&stage             says how far that is
@@ -16,6 +18,8 @@
 
 mod comparison;
 mod fork;
+pub(crate) mod inputs;
+pub(crate) mod lineage;
 pub(crate) mod staging;
 
 use crate::auth::action::{
@@ -53,9 +57,10 @@ pub(crate) async fn name(call: &Call, payload: Payload) -> S3Result<Response> {
     let permit = call
         .permit(Access::new(PUT_BUCKET_VERSIONING, Whole))
         .await?;
-    let description = parse_description(&call.document(payload).await?.bytes)?;
+    let (mut description, from) = parse_description(&call.document(payload).await?.bytes)?;
+    inputs::declare(call, &permit, (prefix.as_ref(), from), &mut description).await?;
     let made = permit
-        .name_dataset(number, prefix.as_ref(), description.as_ref())
+        .name_dataset(number, prefix.as_ref(), Some(&description))
         .await
         .map_err(|error| match error {
             BucketError::Exists { .. } => s3_error!(
@@ -115,6 +120,11 @@ pub(crate) async fn description(call: &Call) -> S3Result<Response> {
         "parent": description.parent,
         "source": description.source,
         "card": description.card,
+        "inputs": description.inputs,
+        "declared_by": description.declared_by,
+        "unversioned": description.unversioned,
+        "incomplete": description.incomplete,
+        "digest": version.dataset_identity().map(|identity| description.digest(identity)),
     })))
 }
 
@@ -173,31 +183,33 @@ pub(super) fn parse_number(request: &Request, name: &'static str) -> S3Result<u3
     })
 }
 
-/// The body of a request that names a version. `None`: it is empty.
-fn parse_description(body: &[u8]) -> S3Result<Option<DatasetDescription>> {
+/// The body of a request that names a version, with the names of its inputs.
+fn parse_description(body: &[u8]) -> S3Result<(DatasetDescription, Vec<String>)> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Sent {
         card: Option<String>,
         source: Option<String>,
+        #[serde(default)]
+        from: Vec<String>,
     }
     if body.trim_ascii().is_empty() {
-        return Ok(None);
+        return Ok(Default::default());
     }
-    let Sent { card, source } = serde_json::from_slice(body).map_err(|_| {
+    let Sent { card, source, from } = serde_json::from_slice(body).map_err(|_| {
         s3_error!(
             InvalidRequest,
-            "The body is a JSON object with the texts \"card\" and \"source\"."
+            "The body is a JSON object with the texts \"card\" and \"source\", and the list of names \"from\"."
         )
     })?;
     let description = DatasetDescription {
         card,
         source,
-        parent: None,
+        ..DatasetDescription::default()
     };
     let checked = description.check_lengths();
     checked.map_err(|why| s3_error!(EntityTooLarge, "The version was not named: {why}."))?;
-    Ok(Some(description))
+    Ok((description, from))
 }
 
 pub(super) fn to_json(dataset: &Dataset) -> Value {

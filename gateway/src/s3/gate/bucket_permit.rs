@@ -3,6 +3,7 @@
 use super::access::{Listing, Whole};
 use super::decision::SeenBucket;
 use super::permit::Permit;
+use crate::auth::action::{LIST_BUCKET, LIST_BUCKET_VERSIONS};
 use crate::auth::caller::Requester;
 use crate::auth::decision::Clearance;
 use crate::s3::protocol::error::ToS3;
@@ -162,7 +163,10 @@ impl Permit<Whole> {
                 let id = bucket.id;
                 if caller.owns(&bucket)
                     && self.requester().clearance(&bucket) != Clearance::Hidden
-                    && self.asker.may_list_all(bucket).await?
+                    && self
+                        .asker
+                        .may_list(bucket, &[LIST_BUCKET, LIST_BUCKET_VERSIONS])
+                        .await?
                 {
                     listable.push(ListableBucket { bucket: id });
                 }

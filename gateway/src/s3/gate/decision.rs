@@ -13,7 +13,7 @@ use super::conditions::{CHANGE_KEYS, Conditions, EXISTING_TAGS};
 use super::settings::AccessSettings;
 use super::stamp::Stamp;
 use crate::auth::acl::{AclRule, granted};
-use crate::auth::action::{Action, LIST_BUCKET, LIST_BUCKET_VERSIONS};
+use crate::auth::action::Action;
 use crate::auth::decision::{
     AccessCase, AclGrant, Clearance, PublicAccess, Standing, Verdict, decide,
 };
@@ -120,14 +120,14 @@ impl Asker {
         })
     }
 
-    /// Whether the caller may list all objects and versions of a bucket that it has not asked for. No is not a refusal.
-    pub(super) async fn may_list_all(&self, bucket: Bucket) -> S3Result<bool> {
+    /// Whether the caller may list all of a bucket that it has not asked for, in each of these ways. No is not a refusal.
+    pub(super) async fn may_list(&self, bucket: Bucket, actions: &[Action]) -> S3Result<bool> {
         let seen = SeenBucket {
             settings: Some(self.settings(&bucket).await?),
             ..SeenBucket::new(bucket)
         };
         let listing = Listing::default();
-        for action in [LIST_BUCKET, LIST_BUCKET_VERSIONS] {
+        for &action in actions {
             let question = Question {
                 action,
                 scope: Scope::Listing(&listing),

@@ -17,6 +17,7 @@ mod asker;
 mod bucket_permit;
 mod conditions;
 mod decision;
+mod lineage_permit;
 mod object_permit;
 mod permit;
 mod range_reader;
