@@ -38,7 +38,7 @@ pub(super) fn compare(
 ) -> Result<()> {
     let (mut sums, mut weak) = (ListedSums::new()?, 0_u64);
     let mut erased = BTreeSet::new();
-    manifest::verify(manifest, ca, as_json, &mut |object, line| {
+    manifest::verify(manifest, &[], ca, as_json, &mut |object, line| {
         ensure!(
             !source.exclusions.has(&object.key),
             "--exclude hides {:?}, which the manifest has",

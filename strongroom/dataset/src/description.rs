@@ -1,6 +1,8 @@
 //! What a version says about itself: naming it with a card and a source, and showing them.
 
 use super::Version;
+use super::inputs::{self, FromOption};
+use super::lineage::Lineage;
 use anyhow::{Context, Result, ensure};
 use cli::client::location::Location;
 use cli::client::s3_client::S3Client;
@@ -8,7 +10,9 @@ use cli::output::display::printable;
 use cli::output::json_text::write_json;
 use host::stdout::write_line;
 use host::text::decode_text;
-use messages::metadata::{DatasetDescription, MAX_CARD_BYTES, ParentDataset};
+use messages::metadata::{
+    DatasetDescription, DescriptionDigest, Input, MAX_CARD_BYTES, ParentDataset,
+};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -32,6 +36,15 @@ pub struct Description {
     parent: Option<ParentDataset>,
     source: Option<String>,
     pub(super) card: Option<String>,
+    /// A gateway of 0.5.0 sends neither this nor the following fields.
+    #[serde(default)]
+    pub(super) inputs: Vec<Input>,
+    declared_by: Option<String>,
+    #[serde(default)]
+    unversioned: bool,
+    #[serde(default)]
+    incomplete: bool,
+    pub(super) digest: Option<DescriptionDigest>,
 }
 
 impl CardOption {
@@ -54,25 +67,34 @@ impl Description {
         serde_json::from_slice(&answer).context("reading the description")
     }
 
-    pub(super) fn print(self, as_json: bool) -> Result<()> {
-        if as_json {
-            return write_json(&self);
+    pub(super) fn print(self, lineage: &Lineage, as_json: bool) -> Result<()> {
+        #[derive(Serialize)]
+        struct Both<'b> {
+            #[serde(flatten)]
+            description: &'b Description,
+            #[serde(flatten)]
+            lineage: &'b Lineage,
         }
-        let Self {
-            name,
-            identity,
-            created,
-            parent,
-            source,
-            card,
-        } = self;
+        if as_json {
+            return write_json(&Both {
+                description: &self,
+                lineage,
+            });
+        }
+        let relatives = lineage.text(&self.identity, &self.name);
         let rest = text(&DatasetDescription {
-            card,
-            source,
-            parent,
+            card: self.card,
+            source: self.source,
+            parent: self.parent,
+            inputs: self.inputs,
+            declared_by: self.declared_by,
+            unversioned: self.unversioned,
+            incomplete: self.incomplete,
+            salt: None,
         });
+        let (name, created, identity) = (self.name, self.created, self.identity);
         write_line(&format!(
-            "{name}, made {created}\nidentity  {identity}{rest}"
+            "{name}, made {created}\nidentity  {identity}{rest}{relatives}"
         ))
     }
 }
@@ -80,18 +102,13 @@ impl Description {
 /// Lines for people, each after a line break.
 pub(super) fn text(description: &DatasetDescription) -> String {
     let mut lines = Vec::new();
-    lines.extend(
-        description
-            .parent
-            .iter()
-            .map(|it| format!("parent    {} (identity {})", it.name, it.identity)),
-    );
-    lines.extend(
-        description
-            .source
-            .iter()
-            .map(|source| format!("source    {source}")),
-    );
+    if let Some(it) = &description.parent {
+        lines.push(format!("parent    {} (identity {})", it.name, it.identity));
+    }
+    if let Some(source) = &description.source {
+        lines.push(format!("source    {source}"));
+    }
+    lines.extend(inputs::lines(description));
     if let Some(card) = &description.card {
         lines.push(String::new());
         lines.extend(card.lines().map(|line| line.replace('\t', "    ")));
@@ -106,15 +123,17 @@ pub(super) fn name(
     client: &S3Client,
     of: &Location,
     version: &str,
-    card: Option<String>,
-    source: Option<String>,
+    (card, source): (Option<String>, Option<String>),
+    FromOption { from }: &FromOption,
 ) -> Result<Version> {
     let query = [("dataset", version), ("prefix", &of.prefix)];
     let mut request = client.prepare(Method::PUT, &of.bucket).query(&query);
     let context = || format!("naming {version} of {}", of.bucket);
-    if card.is_some() || source.is_some() {
-        request = request.body(json!({ "card": card, "source": source }).to_string());
+    let mut body = json!({ "card": card, "source": source });
+    if !from.is_empty() {
+        body["from"] = json!(from);
     }
+    request = request.body(body.to_string());
     Ok(serde_json::from_slice(
         &request.send().with_context(context)?.body,
     )?)

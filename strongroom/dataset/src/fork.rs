@@ -1,6 +1,7 @@
 //! `strongroom dataset fork`.
 
 use super::description::{self, Description};
+use super::inputs::FromOption;
 use super::new_bucket::CreateOption;
 use anyhow::{Context, Result, ensure};
 use cli::client::location::Location;
@@ -71,7 +72,13 @@ pub(super) fn fork(
             "a fork of {} (identity {})",
             original.name, original.identity
         );
-        let made = description::name(client, target, tag, original.card, Some(source))?;
+        let made = description::name(
+            client,
+            target,
+            tag,
+            (original.card, Some(source)),
+            &FromOption::default(),
+        )?;
         text += &format!("; {tag} is the read-only bucket {}", made.name);
     }
     write_done(as_json, "forked", to, &text)

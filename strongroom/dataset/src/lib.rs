@@ -26,8 +26,11 @@ mod findings;
 mod fork;
 mod import;
 mod import_report;
+mod inputs;
+mod lineage;
 mod listed_sum;
 mod manifest;
+mod manifest_chain;
 mod matching;
 mod new_bucket;
 mod pace;
@@ -48,6 +51,8 @@ use cli::output::display::{size, table};
 use cli::output::json_text::{write_done, write_json};
 use description::CardOption;
 use host::stdout::{write_exact, write_line};
+use inputs::FromOption;
+use lineage::Lineage;
 use new_bucket::CreateOption;
 use reqwest::Method;
 use serde::Deserialize;
@@ -57,6 +62,7 @@ use source::{Source, SourceOptions};
 use staging::Staging;
 use std::path::PathBuf;
 use transfer::{equality, failover, from_media, mirror, replication, to_media};
+use types::name::split_version;
 use types::spelling::composed;
 
 pub use description::Description;
@@ -83,6 +89,8 @@ enum Action {
         version: String,
         #[command(flatten)]
         card: CardOption,
+        #[command(flatten)]
+        from: FromOption,
     },
     /// Copy a folder, or a bucket of any S3 store, into a bucket; prove that it is complete, and name a version
     Import(import::Options),
@@ -151,7 +159,7 @@ enum Action {
         /// The shard, such as s3://corpus/train/1.tar. Without a key: all shards in that bucket and in your own, until none is left
         shard: Option<Location>,
     },
-    /// Show the identity, parent, source and card of a version
+    /// Show the identity and the card of a version, its ancestors and its descendants
     Show {
         /// The bucket, such as s3://corpus
         source: Location,
@@ -221,6 +229,9 @@ enum Action {
     Verify {
         /// The manifest
         manifest: PathBuf,
+        /// The manifests of its ancestors; each ancestor must then have one
+        #[arg(value_name = "ANCESTOR", conflicts_with = "against")]
+        ancestors: Vec<PathBuf>,
         /// The certificate of the cluster's authority, ca.pem
         #[arg(long)]
         ca: PathBuf,
@@ -266,13 +277,14 @@ struct Version {
 pub fn run(options: Options) -> Result<()> {
     if let Action::Verify {
         manifest,
+        ancestors,
         ca,
         against,
         options: reading,
     } = &options.action
     {
         let Some(against) = against else {
-            return manifest::verify(manifest, ca, options.json, &mut |_, _| Ok(()));
+            return manifest::verify(manifest, ancestors, ca, options.json, &mut |_, _| Ok(()));
         };
         let source = Source::open(against, reading)?;
         return comparison::compare(manifest, ca, &source, reading.jobs.into(), options.json);
@@ -332,7 +344,14 @@ pub fn run(options: Options) -> Result<()> {
             }
         }
         Action::Show { source, version } => {
-            Description::get(&client, source.whole_bucket()?, &version)?.print(options.json)
+            let bucket = source.whole_bucket()?;
+            let description = Description::get(&client, bucket, &version)?;
+            // Only a gateway that knows lineage sends a digest.
+            let lineage = match description.digest {
+                Some(_) => Lineage::get(&client, bucket, &version)?,
+                None => Lineage::default(),
+            };
+            description.print(&lineage, options.json)
         }
         Action::Stage {
             source,
@@ -349,8 +368,9 @@ pub fn run(options: Options) -> Result<()> {
             source,
             version,
             card,
+            from,
         } => {
-            let made = description::name(&client, &source, &version, card.read()?, None)?;
+            let made = description::name(&client, &source, &version, (card.read()?, None), &from)?;
             let text = format!("{version} is the read-only bucket {}", made.name);
             write_done(options.json, "named", &made.name, &text)
         }
@@ -376,16 +396,27 @@ fn relabel(client: &S3Client, bucket: &str, label: &str, as_json: bool) -> Resul
     // Afterwards this access key no longer sees the bucket.
     let (label, sites) = (composed(label), mirror::receivers(client, bucket));
     let seen = replication::own_buckets(client).unwrap_or_default();
+    let lineage = Lineage::get(client, bucket, "").unwrap_or_else(|error| {
+        eprintln!("the versions that were made from {bucket} are not known: {error:#}");
+        Lineage::default()
+    });
     client
         .request(&Method::PUT, bucket, &[("label", label.as_str())])
         .with_context(|| format!("changing the label of {bucket}"))?;
     // The answer names no bucket, so this tells only what the access key could see.
+    let mut risen = vec![bucket];
     if let Ok(left) = replication::own_buckets(client) {
         let is_hidden = |it: &&String| *it != bucket && !left.contains(it);
         for other in seen.iter().filter(is_hidden) {
+            risen.push(other);
             eprintln!(
                 "this access key no longer sees {other} either: your buckets with copies get the label, too"
             );
+        }
+    }
+    for name in lineage.descendant_names() {
+        if split_version(name).is_some_and(|it| !risen.contains(&it.0)) {
+            bucket_commands::relabel::warn_of_derived(name);
         }
     }
     bucket_commands::relabel::warn_of_copies(sites.into_iter());

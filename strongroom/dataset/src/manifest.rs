@@ -4,6 +4,7 @@
 //! server, and the pages follow each other without a gap.
 
 use super::description;
+use super::manifest_chain::{self, Link, Verdict};
 use anyhow::{Context, Result, bail, ensure};
 use ca::Identity;
 use cli::arguments::signed_text::signer;
@@ -19,7 +20,7 @@ use serde_json::json;
 use std::cmp::Ordering;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The longest line has a card of 96 KiB, in which JSON may take six bytes for one.
 const MAX_LINE_BYTES: usize = 4 << 20;
@@ -65,9 +66,10 @@ pub fn manifest_pages(
 /// Gets each object with its line, before its page is verified.
 type EachObject<'a> = &'a mut dyn FnMut(ListedObject, u64) -> Result<()>;
 
-/// Verifies a manifest, and prints what it is about.
+/// Verifies a manifest, and prints what it is about. With manifests of `ancestors`, it verifies the whole chain.
 pub(super) fn verify(
     manifest: &Path,
+    ancestors: &[PathBuf],
     ca: &Path,
     as_json: bool,
     each: EachObject<'_>,
@@ -78,8 +80,35 @@ pub(super) fn verify(
         erased += u64::from(object.erased.is_some());
         each(object, line)
     };
-    let mut read = || -> Result<_> { read(BufReader::new(File::open(manifest)?), &ca, &mut count) };
-    let found = read().with_context(|| format!("verifying {}", manifest.display()))?;
+    let found = read_file(manifest, &ca, &mut count)?;
+    let mut kept = Vec::new();
+    for path in ancestors {
+        kept.push(read_file(path, &ca, &mut |_, _| Ok(()))?.list);
+    }
+    let chain = manifest_chain::check(&found.list, &kept);
+    let has = |verdict| chain.iter().any(|it| it.result == verdict);
+    print(&found, erased, &chain, as_json)?;
+    ensure!(
+        !has(Verdict::Differs),
+        "a manifest differs from the input that was declared"
+    );
+    ensure!(
+        kept.is_empty() || !has(Verdict::NoManifest),
+        "the manifests of some ancestors are missing"
+    );
+    Ok(())
+}
+
+fn read_file(
+    path: &Path,
+    ca: &CertificateDer<'_>,
+    each: EachObject<'_>,
+) -> Result<VerifiedManifest> {
+    let mut read = || -> Result<_> { read(BufReader::new(File::open(path)?), ca, each) };
+    read().with_context(|| format!("verifying {}", path.display()))
+}
+
+fn print(found: &VerifiedManifest, erased: u64, chain: &[Link], as_json: bool) -> Result<()> {
     let (name, cluster) = (&found.list.list, &found.signer.cluster);
     let (identity, label) = (found.list.shown_identity(), &found.list.label);
     let described = found.list.description.clone().unwrap_or_default();
@@ -97,6 +126,11 @@ pub(super) fn verify(
             "parent": described.parent,
             "source": described.source,
             "card": described.card,
+            "inputs": described.inputs,
+            "declared_by": described.declared_by,
+            "unversioned": described.unversioned,
+            "incomplete": described.incomplete,
+            "ancestors": chain,
         }));
     }
     let erasures = match erased {
@@ -105,8 +139,12 @@ pub(super) fn verify(
             format!("\nerased    objects, or members of them: {erased}; their lines have the notes")
         }
     };
+    let ancestors = match chain {
+        [] => String::new(),
+        _ => format!("\n\n{}", manifest_chain::text(chain)),
+    };
     write_line(&format!(
-        "{name}, made {}: {} objects, {}\nsigned {} by cluster {cluster}\nidentity  {identity}{erasures}{}{}",
+        "{name}, made {}: {} objects, {}\nsigned {} by cluster {cluster}\nidentity  {identity}{erasures}{}{}{ancestors}",
         date(WallTime(found.list.made * 1000)),
         found.objects,
         size(found.bytes),

@@ -15,6 +15,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::slice;
 use types::Label;
+use types::name::split_version;
 
 pub(crate) async fn run(
     servers: &RemoteMetadata,
@@ -96,8 +97,29 @@ async fn report_related(
             eprintln!("the {other}#{id} has copies of this bucket, so its label was raised, too");
         }
     }
+    let sources = found
+        .derived
+        .iter()
+        .filter_map(|it| Some(split_version(it.as_str())?.0));
+    let now = buckets_among(servers, &sources.collect()).await?;
+    let below = BTreeSet::from_iter(
+        now.iter()
+            .filter(|it| !it.label.dominates(label))
+            .map(|it| it.name.as_str()),
+    );
+    for name in found.derived.iter().map(|it| it.as_str()) {
+        if split_version(name).is_some_and(|it| below.contains(it.0)) {
+            warn_of_derived(name);
+        }
+    }
     warn_of_copies(found.sites(servers, &target).await?.into_iter());
     Ok(())
+}
+
+pub fn warn_of_derived(version: &str) {
+    eprintln!(
+        "WARNING: {version} was made from this bucket, and keeps its label. If it should have the new one, raise its bucket, too"
+    );
 }
 
 /// Names the sites to which a bucket was sent before its label was raised.

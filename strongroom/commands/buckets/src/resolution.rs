@@ -161,7 +161,11 @@ impl Resolution {
             let level = match it.fate {
                 fate if fate.goes() => "busy",
                 Fate::ErasedBefore | Fate::Deleted => "good",
-                Fate::OtherContent | Fate::OtherCopy | Fate::Elsewhere | Fate::NotFound => "warn",
+                Fate::OtherContent
+                | Fate::OtherCopy
+                | Fate::Derived
+                | Fate::Elsewhere
+                | Fate::NotFound => "warn",
                 _ => "bad",
             };
             json!({ "line": it.line, "result": result, "level": level, "name": name, "version": version, "places": places })
@@ -231,6 +235,12 @@ impl Resolution {
                 plural(count, "name", "names")
             ));
         }
+        if let count @ 1.. = self.count(|it| it == Fate::Derived) {
+            all.push(format!(
+                "{} made from versions with these records, and may have them in another form.",
+                plural(count, "version was", "versions were")
+            ));
+        }
         if let count @ 1.. = self.outcome.not_checked {
             let versions = plural(count, "object version", "object versions");
             all.push(format!(
@@ -291,6 +301,7 @@ pub(crate) fn words(fate: Fate) -> &'static str {
         Fate::OtherCopy => "stays: copy of other content",
         Fate::Guessed => "stays: other shard, perhaps a copy",
         Fate::OtherSum => "STAYS: other or no known sum",
+        Fate::Derived => "derived, not erased",
         Fate::Deleted => "deleted: its copies go",
         Fate::ErasedBefore => "erased before",
         Fate::Elsewhere => "NOT FOUND: other sites are asked",
@@ -301,6 +312,9 @@ pub(crate) fn words(fate: Fate) -> &'static str {
 /// `corpus/1.tar, member a.jpg`.
 pub(crate) fn name_text(it: &ResolvedName) -> String {
     let bucket = it.bucket.as_ref().map(ToString::to_string);
+    if it.fate == Fate::Derived {
+        return bucket.unwrap_or_else(|| "a version in a bucket of somebody else".to_owned());
+    }
     let mut text = match (&it.sum, &it.key) {
         (Some(sum), _) => format!(
             "sum {sum} in {}",

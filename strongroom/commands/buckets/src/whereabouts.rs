@@ -14,7 +14,7 @@ use messages::resolution::{Fate, Purpose};
 use messages::{Destructions, MetadataService};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use types::BucketId;
+use types::{BucketId, BucketName};
 
 /// How long a command searches backwards, unless the search is its purpose.
 pub(crate) const BRIEFLY: Option<Duration> = Some(Duration::from_secs(10));
@@ -27,6 +27,8 @@ pub(crate) struct Whereabouts {
     pub(crate) copies: Vec<DestructionTarget>,
     /// Objects with the record's bytes, or the bucket's sources and their other forks.
     pub(crate) equals: Vec<DestructionTarget>,
+    /// The data set versions that were made from those of the bucket, or from those with the record.
+    pub(crate) derived: Vec<BucketName>,
 }
 
 impl Whereabouts {
@@ -48,6 +50,8 @@ impl Whereabouts {
                 .map(|all| Vec::from_iter(all.into_iter().map(bucket)))
         };
         found.copies = buckets_with(target).await?;
+        let derived = of_all_pages(servers, target, |page| page.derived).await?;
+        found.derived.extend(derived.into_iter().map(|it| it.name));
         let mut related = BTreeSet::new();
         let tenant = buckets
             .iter()
@@ -96,7 +100,16 @@ impl Whereabouts {
             eprintln!("strongroom: the list of copies and equal objects is not complete");
         }
         equals.truncate(MAX_EQUALS);
-        Ok(Self { copies, equals })
+        let derived = found
+            .names
+            .into_iter()
+            .filter(|it| it.fate == Fate::Derived);
+        let derived = derived.filter_map(|it| it.bucket).collect();
+        Ok(Self {
+            copies,
+            equals,
+            derived,
+        })
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &DestructionTarget> {

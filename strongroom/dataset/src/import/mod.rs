@@ -41,10 +41,11 @@ use super::description::{self, CardOption};
 use super::exclusions::{Exclusions, pattern};
 use super::findings::{Findings, Kind};
 use super::import_report::{ImportEntry, Receiver};
+use super::inputs::{self, FromOption};
 use super::new_bucket::CreateOption;
 use super::pace;
 use super::source::left_behind::Carried;
-use super::source::{Source, SourceOptions};
+use super::source::{Source, SourceBucket, SourceOptions};
 use super::transfer::from_media::{self, MediaOptions};
 use super::workers::run_all;
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -54,6 +55,7 @@ use cli::client::location::Location;
 use cli::client::s3_client::{S3Client, refusal};
 use cli::output::display::{printable, size};
 use host::stdout::write_line;
+use messages::metadata::{Declaration, Input};
 use messages::usage::LimitChange;
 use reqwest::Method;
 use round::{Import, Round};
@@ -63,6 +65,7 @@ use std::sync::Arc;
 use target::Target;
 use transfer::Totals;
 use types::BucketName;
+use types::name::split_version;
 
 /// A source that changes during a round gets another one, up to this many.
 const MAX_ROUNDS: u32 = 3;
@@ -84,6 +87,8 @@ pub(super) struct Options {
     tag: Option<String>,
     #[command(flatten)]
     card: CardOption,
+    #[command(flatten)]
+    from: FromOption,
     /// Delete the objects that the source does not have, if everything else matches; also the tags and legal holds that a source bucket does not have
     #[arg(long)]
     delete: bool,
@@ -127,6 +132,7 @@ struct Tag {
     text: String,
     number: u32,
     card: Option<String>,
+    from: FromOption,
     /// An earlier run has named it. It is compared with the source, and nothing is changed.
     exists: bool,
 }
@@ -163,6 +169,7 @@ impl FolderImport {
             checksums: self.checksums,
             tag: self.tag,
             card: CardOption { card: self.card },
+            from: FromOption::default(),
             delete: self.delete,
             leave_behind: Vec::new(),
             keep_empty_folders: false,
@@ -182,6 +189,7 @@ pub(super) fn run(client: &S3Client, options: &Options, receiver: Receiver<'_>) 
         let has_others = options.checksums.is_some()
             || options.tag.is_some()
             || options.card.card.is_some()
+            || !options.from.from.is_empty()
             || options.carry_over
             || !options.leave_behind.is_empty()
             || options.keep_empty_folders
@@ -189,7 +197,7 @@ pub(super) fn run(client: &S3Client, options: &Options, receiver: Receiver<'_>) 
             || options.delete;
         ensure!(
             !has_others,
-            "a transfer brings its own version, card and checksums; leave out --tag, --card, --checksums, --exclude, --keep-empty-folders, --leave-behind, --carry-over and --delete"
+            "a transfer brings its own version, card and checksums; leave out --tag, --card, --from, --checksums, --exclude, --keep-empty-folders, --leave-behind, --carry-over and --delete"
         );
         ensure!(
             !options.dry_run,
@@ -259,7 +267,19 @@ pub(super) fn run(client: &S3Client, options: &Options, receiver: Receiver<'_>) 
         .carry_over
         .then(|| CarryOver::begin(&import, named_before.is_some()))
         .transpose()?;
-    let (round, findings) = until_unchanged(&import, carry_over.as_ref())?;
+    let rounds = until_unchanged(&import, carry_over.as_ref());
+    // Also after a failure, since some objects may have arrived. A new bucket exists only now.
+    if let Some(bucket) = source
+        .bucket()
+        .filter(|_| !import.is_dry && import.target.exists())
+        && let Some(input) = input_of(bucket)
+    {
+        let noted = inputs::note_import(client, &location, &input);
+        if rounds.is_ok() {
+            noted?;
+        }
+    }
+    let (round, findings) = rounds?;
     // A dry run can only find that the bucket has no place for a lock.
     if let Some(bucket) = locked_source.filter(|_| !import.is_dry || !import.target.keeps_locks) {
         run_all(round.arrived_names()?, import.jobs, |name| {
@@ -350,26 +370,51 @@ impl Tag {
         let card = options.card.read()?;
         let Some(text) = &options.tag else {
             ensure!(card.is_none(), "a card belongs to a version; add --tag");
+            ensure!(
+                options.from.from.is_empty(),
+                "inputs belong to a version; add --tag"
+            );
             return Ok(None);
         };
+        let mut stated = Vec::new();
+        for (bucket, number) in options.from.from.iter().filter_map(|it| split_version(it)) {
+            stated.push(
+                description::Description::get(client, bucket, &format!("v{number}"))?.identity,
+            );
+        }
         let number = cli::arguments::names::parse_number(text)?;
         let exists = description::exists(client, location, number)?;
-        if exists && card.is_some() {
+        if exists && (card.is_some() || !stated.is_empty()) {
             match description::Description::get(client, &location.bucket, text) {
                 Err(error) if refusal(&error).is_some_and(|it| it.status.as_u16() == 403) => {
-                    eprintln!("{text} exists; its card is not compared, since you may not read it");
+                    eprintln!(
+                        "{text} exists; its card and inputs are not compared, since you may not read them"
+                    );
                 }
-                frozen => ensure!(
-                    frozen?.card == card,
-                    "{} has a version {text} already, without this card",
-                    location.bucket
-                ),
+                frozen => {
+                    let (frozen, bucket) = (frozen?, &location.bucket);
+                    ensure!(
+                        card.is_none() || frozen.card == card,
+                        "{bucket} has a version {text} already, without this card"
+                    );
+                    stated.retain(|it| {
+                        frozen
+                            .inputs
+                            .iter()
+                            .all(|input| input.identity.to_string() != *it)
+                    });
+                    ensure!(
+                        stated.is_empty(),
+                        "{bucket} has a version {text} already, without these inputs"
+                    );
+                }
             }
         }
         Ok(Some(Self {
             text: text.clone(),
             number,
             card,
+            from: options.from.clone(),
             exists,
         }))
     }
@@ -405,8 +450,8 @@ impl Tag {
             client,
             location,
             &self.text,
-            self.card.clone(),
-            Some(source),
+            (self.card.clone(), Some(source)),
+            &self.from,
         )?;
         let version = description::location_of(location, self.number);
         let version = Target::new(client, version, None, None);
@@ -433,6 +478,19 @@ impl Tag {
         }
         Ok(Some(named))
     }
+}
+
+/// `None`: the source is no data set version.
+fn input_of(source: &SourceBucket) -> Option<Input> {
+    let (bucket, number) = split_version(&source.location.bucket)?;
+    let identity = source.identity?;
+    // Reading it takes the right to list the whole version.
+    let description = description::Description::get(&source.client, bucket, &format!("v{number}"));
+    Some(Input {
+        identity,
+        digest: description.ok().and_then(|it| it.digest),
+        how: Declaration::Copied,
+    })
 }
 
 /// Runs rounds until one finds the source as it was before that round.

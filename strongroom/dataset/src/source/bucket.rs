@@ -8,6 +8,7 @@ use crate::tags::{self, Tag};
 use anyhow::{Context, Result, anyhow, ensure};
 use cli::client::location::Location;
 use cli::client::s3_client::{MAX_OUTAGE, S3Client, refusal};
+use messages::metadata::DatasetIdentity;
 use reqwest::Method;
 use reqwest::header::HeaderMap;
 use s3_endpoint::{ForeignStore, Listing, S3Answer, S3Endpoint, is_addressable};
@@ -20,6 +21,8 @@ pub(crate) struct SourceBucket {
     pub(crate) client: S3Client,
     pub(crate) location: Location,
     pub(crate) is_minio: bool,
+    /// Present if it is a data set version.
+    pub(crate) identity: Option<DatasetIdentity>,
     /// Whether it is known to be in a Strongroom cluster.
     pub(super) has_batches: bool,
     left_behind: LeftBehind,
@@ -44,6 +47,7 @@ impl SourceBucket {
             client: S3Client::new(endpoint)?,
             location: location.into_folder(),
             is_minio: false,
+            identity: None,
             has_batches: false,
             left_behind: LeftBehind::default(),
             failures: Failures::default(),
@@ -54,8 +58,9 @@ impl SourceBucket {
             .headers
             .get("server")
             .is_some_and(|it| it.as_bytes().starts_with(b"MinIO"));
-        source.has_batches = options.source_profile.is_none()
-            || listed.headers.contains_key("x-strongroom-dataset-identity");
+        let identity = listed.headers.get("x-strongroom-dataset-identity");
+        source.identity = identity.and_then(|it| it.to_str().ok()?.parse().ok());
+        source.has_batches = options.source_profile.is_none() || identity.is_some();
         Ok(source)
     }
 

@@ -14,7 +14,7 @@ use super::findings::{EXCLUDED, Findings, Kind};
 use super::listed_sum::{ListHasher, ListedSum};
 use super::spool::{Sorted, Spool};
 use anyhow::{Result, bail, ensure};
-use bucket::SourceBucket;
+pub(crate) use bucket::SourceBucket;
 use bytes::Bytes;
 use folder::Folder;
 use gateway::{BodyDigests, BodyHasher};

@@ -2,6 +2,7 @@
 
 use super::receipt_names::KnownNames;
 use super::{copies, servers_text};
+use crate::resolution::words;
 use anyhow::{Context, Result};
 use ca::Identity;
 use cli::arguments::signed_text::read_signed_line;
@@ -12,6 +13,7 @@ use messages::destruction::{DestructionReceipt, DestructionTarget};
 use messages::letters::ErasureAnswer;
 use messages::metadata::WallTime;
 use messages::records::{ELSEWHERE, TargetFinding, TargetOutcome};
+use messages::resolution::Fate;
 use messages::sites::OutstandingExports;
 use messages::takedown::SumFinding;
 use rustls::pki_types::CertificateDer;
@@ -124,6 +126,10 @@ fn told(receipt: &DestructionReceipt, signer: &Identity) -> String {
     }));
     rows.extend(list_rows(receipt, &names));
     rows.extend(names.totals());
+    for it in &receipt.derived {
+        let version = format!("{}, identity {}", it.name, it.identity);
+        rows.push(vec![words(Fate::Derived).to_owned(), version]);
+    }
     if receipt.marks > 0 {
         let marks = format!(
             "{} keyed marks of keys, lengths and digests stay in the buckets, and refuse these records if they come again under the same keys",
@@ -350,6 +356,7 @@ mod tests {
             exports: Vec::new(),
             received_from: Vec::new(),
             marks: 0,
+            derived: Vec::new(),
             signed: now.as_secs(),
         };
         let signed = |by: &Authority, role| {

@@ -2,6 +2,7 @@
 
 use super::plans;
 use super::targets::ObjectArg;
+use crate::resolution::words;
 use crate::whereabouts::{Whereabouts, senders_of};
 use anyhow::Result;
 use cli::client::buckets::buckets_among;
@@ -14,6 +15,7 @@ use host::stdout::write_line;
 use messages::copies::UNKNOWN_COPIES;
 use messages::destruction::{DeletionPlan, DestructionTarget};
 use messages::records::{ELSEWHERE, RecordState, RecordVersion};
+use messages::resolution::Fate;
 use messages::{Destructions, MetadataService};
 use serde_json::json;
 use types::ObjectKey;
@@ -148,7 +150,11 @@ fn rows_of(cluster: &Cluster, object: &ObjectArg) -> Result<Vec<Row>> {
     let buckets =
         cluster.ask(async |servers: &RemoteMetadata| buckets_among(servers, &names).await)?;
     let record = object.record(&buckets, None)?;
-    let Whereabouts { copies, equals } = cluster.ask(async |servers: &RemoteMetadata| {
+    let Whereabouts {
+        copies,
+        equals,
+        derived,
+    } = cluster.ask(async |servers: &RemoteMetadata| {
         Whereabouts::of(servers, &buckets, &record, None).await
     })?;
     let gone = cluster.ask(async |servers: &RemoteMetadata| {
@@ -178,6 +184,13 @@ fn rows_of(cluster: &Cluster, object: &ObjectArg) -> Result<Vec<Row>> {
     // The key of a copy that is gone is not known.
     let without_key = |(kind, place, note)| (kind, place, String::new(), note);
     rows.extend(gone.into_iter().map(without_key));
+    for name in derived {
+        rows.push(without_key((
+            "derived",
+            name.to_string(),
+            words(Fate::Derived).to_owned(),
+        )));
+    }
     Ok(rows)
 }
 
