@@ -57,10 +57,23 @@ def upload_file(client: Client, path: Path, bucket: str, key: str) -> int:
 class Upload(io.RawIOBase):
     """A file for writing. The object appears when `finish` returns, or never."""
 
-    def __init__(self, client: Client, bucket: str, key: str) -> None:
+    def __init__(
+        self,
+        client: Client,
+        bucket: str,
+        key: str,
+        *,
+        settings: dict[str, Any] | None = None,
+        replaces: str | None = None,
+    ) -> None:
+        """`settings` are parameters of PutObject, such as `Metadata`. With `replaces`, the upload
+        fails unless the key still has this ETag.
+        """
         client.expect_store()
         self._client = client
         self._object = {"Bucket": bucket, "Key": key}
+        self._settings = settings or {}
+        self._condition = {"IfMatch": replaces} if replaces else {}
         self._part_bytes = PART_BYTES
         self._buffer = bytearray()
         self._filled = 0
@@ -117,13 +130,15 @@ class Upload(io.RawIOBase):
                 place = "s3://{Bucket}/{Key}".format(**self._object)
                 raise RuntimeError(f"{place} is not stored: its bytes changed during the upload")
             checksum = {"ChecksumSHA256": base64.b64encode(sha256).decode()} if sha256 else {}
-            self._call("put_object", checksum, **self._object, Body=body)
+            request = self._object | self._settings | self._condition
+            self._call("put_object", checksum, **request, Body=body)
             return
         if self._room < self._part_bytes:
             self._send()
         parts = {"Parts": [part.result() for part in self._parts]}
         checksum = {"DeclaredSHA256": sha256.hex()} if sha256 else {}
-        self._call("complete_multipart_upload", checksum, **self._upload, MultipartUpload=parts)
+        request = self._upload | self._condition
+        self._call("complete_multipart_upload", checksum, **request, MultipartUpload=parts)
 
     def abort(self) -> None:
         """Removes what was sent."""
@@ -165,8 +180,9 @@ class Upload(io.RawIOBase):
     def _send(self) -> None:
         if self._upload is None:
             whole = {"ChecksumType": "FULL_OBJECT"}
+            request = self._object | self._settings
             started = self._call(
-                "create_multipart_upload", whole, **self._object, ChecksumAlgorithm="CRC32"
+                "create_multipart_upload", whole, **request, ChecksumAlgorithm="CRC32"
             )
             self._upload = {**self._object, "UploadId": started["UploadId"]}
         number = len(self._parts) + 1
