@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import math
 from array import array
-from bisect import bisect_right
-from collections.abc import Iterable
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Sequence
 from fractions import Fraction
 
 from strongroom.interleaving import MASK, Interleaving
@@ -115,6 +115,55 @@ class _Kept:
 
     def before(self, index: int) -> int:
         return index - self._held.before(index)
+
+
+class Gaps:
+    """Converts between the numbers that samples had before some were removed, and have now."""
+
+    def __init__(self, removed: Sequence[int]) -> None:
+        self._removed = removed
+        self._kept_before = [at - earlier for earlier, at in enumerate(removed)]
+
+    def __len__(self) -> int:
+        return len(self._removed)
+
+    def former(self, number: int) -> int:
+        return number + bisect_right(self._kept_before, number)
+
+    def present(self, former: int) -> int:
+        return former - bisect_left(self._removed, former)
+
+
+class Remaining:
+    """What is left of a side of the source as it was before rows were removed.
+
+    `files` are those of that source, and `removed` is as `Source.removed` returns it.
+    """
+
+    def __init__(
+        self, side: Part, files: Iterable[tuple[str, int]], removed: dict[int, list[int]]
+    ) -> None:
+        self._side = side
+        self.removed: dict[int, list[int]] = {}
+        """The same for the side as a source of its own."""
+        of_source, of_side, start = [], [], 0
+        for file, (_, count) in enumerate(files):
+            for at in removed.get(file, ()):
+                of_source.append(start + at)
+                if (number := side.before(start + at)) < side.before(start + at + 1):
+                    of_side.append(number)
+                    self.removed.setdefault(file, []).append(number - side.before(start))
+            start += count
+        self._of_source, self._of_side = Gaps(of_source), Gaps(of_side)
+
+    def __len__(self) -> int:
+        return len(self._side) - len(self._of_side)
+
+    def __getitem__(self, number: int) -> int:
+        return self._of_source.present(self._side[self._of_side.former(range(len(self))[number])])
+
+    def before(self, index: int) -> int:
+        return self._of_side.present(self._side.before(self._of_source.former(index)))
 
 
 class Within:

@@ -150,6 +150,12 @@ class Source(ABC, Generic[S]):
         """
         return [("", len(self))]
 
+    def removed(self) -> dict[int, list[int]]:
+        """By the number of a file in `files()`: the positions that it had for rows that were
+        removed from it.
+        """
+        return {}
+
     def within_files(self) -> Source[S]:
         """The source with samples that lie in one file each."""
         return self

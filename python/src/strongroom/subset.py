@@ -18,6 +18,7 @@ from strongroom.guard import Guard
 from strongroom.part import Part, Ranges
 from strongroom.reads import Reads
 from strongroom.sides import (
+    Remaining,
     Within,
     _Side,  # noqa: F401 - in pickles
     digest_of,
@@ -51,16 +52,27 @@ class Rule(NamedTuple):
 
     def parts(self, given: Source[S]) -> tuple[Subset[S], Subset[S]]:
         source = given.within_files() if self.by_file else given
+        removed = source.removed() if self.by_file else {}
+
+        def files() -> Iterator[tuple[str, int]]:
+            """With the rows that were removed, so that the others keep their sides."""
+            for file, (name, count) in enumerate(source.files()):
+                yield name, count + len(removed.get(file, ()))
+
         if self.by_file and not self.is_count:
-            training, held = sides_by_file(source.files(), self.validation, self.seed)
+            training, held = sides_by_file(files(), self.validation, self.seed)
         else:
-            training, held = even_sides(len(source), self.validation, self.seed)
+            length = len(source) + sum(map(len, removed.values()))
+            training, held = even_sides(length, self.validation, self.seed)
+        way = BY_FILE + digest_of(held)
+        if removed:
+            training, held = (Remaining(side, files(), removed) for side in (training, held))
         parts = (
             Subset(given, source, self, training, False),
             Subset(given, source, self, held, True),
         )
         for part in parts:
-            part._way = BY_FILE + digest_of(held)
+            part._way = way
         return parts
 
 
@@ -87,6 +99,11 @@ def _filled_parts(source: Source[S], rule: Rule) -> tuple[Subset[S], Subset[S]] 
 
 def _refusal(source: Source[Any], rule: Rule) -> str | None:
     """It waits for the first read, since the state of an earlier release may still come."""
+    if not rule.by_file and source.removed():
+        return (
+            f"rows were removed from {source.address}, so by_file=False would give validation "
+            "samples of training. Evaluate the run on the data set version that it has read"
+        )
     if not rule.by_file:
         return None
     if rule.is_count and not (re.match(r"s3://[^/]+--v\d+/", source.address) or source.versions()):
@@ -166,6 +183,10 @@ class Subset(Source[S]):
             end += count
             earlier, before = before, side.before(end)
             yield f"{name} part", before - earlier
+
+    def removed(self) -> dict[int, list[int]]:
+        side = self._side
+        return side.removed if isinstance(side, Remaining) else {}
 
     def order(self, seed: int | None, epoch: int) -> Order:
         return self._whole.order_of_part(self._side, seed, epoch)

@@ -11,6 +11,7 @@ from strongroom.index.lookup import Index
 from strongroom.index.opening import index_by_earlier_rules, reopen_index, survey_of
 from strongroom.index.patterns import start_of
 from strongroom.index.pins import added_units, earlier_index, marks_of
+from strongroom.index.removed import Removed
 from strongroom.part import Part, Ranges
 from strongroom.source import Source, short_digest
 
@@ -21,6 +22,8 @@ class IndexedSource(Source[S]):
     """By default, each unit of the index is a sample, and no setting changes their order."""
 
     _index: Index
+    _loses_rows = False
+    """Whether `remove-rows` rewrites its files."""
 
     def _prepare(self) -> None:
         """Sets all that follows from `_index`, such as caches. A copy may get another index."""
@@ -93,6 +96,15 @@ class IndexedSource(Source[S]):
             while end > len(index.folder.prefix) and key[:end] not in folders:
                 end = key.rfind("/", 0, end - 1) + 1
             yield key[end:], self._samples_in(entry.units)
+
+    def removed(self) -> dict[int, list[int]]:
+        if not self._loses_rows:
+            return {}
+        index = self._index
+        removed = Removed(index.folder.origin, map(index.key, index.entries()))
+        entries = index.entries() if removed.records else ()
+        found = (removed.positions(index.key(entry), entry.units) for entry in entries)
+        return {file: positions for file, positions in enumerate(found) if positions}
 
     def file_marks(self, count: int | None) -> Iterable[str]:
         return marks_of(self._index, count)

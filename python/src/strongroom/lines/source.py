@@ -40,6 +40,7 @@ class Lines(IndexedSource[Any]):
     have 2 GiB, or 128 MiB with pyarrow.
     """
 
+    _loses_rows = True
     _compressed: _Compressed | None = None
     _ordering: Ordering | None = None
 

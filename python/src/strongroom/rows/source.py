@@ -45,6 +45,8 @@ class Rows(IndexedSource[dict[str, Any]]):
     order 1, a process caches 320 MiB, or the row groups of its last 256 rows if these are larger.
     """
 
+    _loses_rows = True
+
     def __init__(
         self,
         bucket: str,
