@@ -1,15 +1,17 @@
 """python -m strongroom models                      the folder for AWS_DATA_PATH
 python -m strongroom index s3://BUCKET/PREFIX       writes the index of the data set below PREFIX
+python -m strongroom remove-rows s3://BUCKET--vN    makes the next version without some rows
 """
 
 from __future__ import annotations
 
 import argparse
 import sys
+from pathlib import Path
 
-from botocore.exceptions import ClientError
+from botocore.exceptions import BotoCoreError, ClientError
 
-from strongroom.client import models
+from strongroom.client import Client, models
 from strongroom.index.build import catalog_name
 from strongroom.index.kind import Folder, Kind
 from strongroom.index.opening import as_folder
@@ -17,6 +19,10 @@ from strongroom.index.renewal import has_catalog, renew_index
 from strongroom.lines import LineKind
 from strongroom.mds import MdsKind
 from strongroom.reads import Origin
+from strongroom.removal.report import erase_list, report
+from strongroom.removal.steps import remove_rows
+from strongroom.removal.values import Values
+from strongroom.removal.versions import Version
 from strongroom.rows import RowKind
 from strongroom.samples import ObjectKind
 from strongroom.shards import TarKind
@@ -40,7 +46,16 @@ def main() -> None:
         "Parquet or Arrow, MosaicML's MDS, or objects",
     )
     index.add_argument("--dtype", help="of token files without a header, such as uint16")
+    _add_removal(commands.add_parser("remove-rows", help="make the next version without some rows"))
     arguments = parser.parse_args()
+    if arguments.command == "remove-rows":
+        try:
+            _remove_rows(arguments)
+        except (ValueError, OSError, ImportError, BotoCoreError, ClientError) as error:
+            sys.exit(str(error))
+        except KeyboardInterrupt:
+            sys.exit("Interrupted. The same command continues.")
+        return
     if arguments.command == "models":
         print(models())
         return
@@ -68,6 +83,52 @@ def _index(bucket: str, prefix: str, name: str, dtype: str | None) -> str:
         renew_index(earlier, folder)
     units = f"{head.root.units} {'tokens' if name == 'tokens' else 'samples'}"
     return f"{folder.address(catalog_name(kind))}: {units} in {head.shards} shards"
+
+
+def _add_removal(command: argparse.ArgumentParser) -> None:
+    command.description = (
+        "Removes rows from the JSON lines and Parquet files of a data set version. It writes the "
+        "cleaned files to the version's bucket, and makes the next version. It erases nothing. "
+        "After an interruption, run it again."
+    )
+    command.add_argument("version", metavar="s3://BUCKET--vN")
+    command.add_argument("--column", required=True, help="such as id, or meta.url for a nested one")
+    command.add_argument(
+        "--values",
+        required=True,
+        type=Path,
+        metavar="FILE",
+        help="one value a line. It matches the same text, or exactly the same number",
+    )
+    command.add_argument(
+        "--erase-list",
+        required=True,
+        type=Path,
+        metavar="FILE",
+        help="where to write the list for `strongroom destroy begin --erase-list`",
+    )
+    command.add_argument(
+        "--leave",
+        action="append",
+        default=[],
+        metavar="PATTERN",
+        help="keys without the rows, which are not searched, such as '*.jpg'; can be repeated",
+    )
+
+
+def _remove_rows(arguments: argparse.Namespace) -> None:
+    try:
+        values = Values(arguments.column, arguments.values.read_bytes())
+    except ValueError as error:
+        raise ValueError(f"{arguments.values}: {error}") from None
+    if arguments.erase_list.exists() and arguments.erase_list.samefile(arguments.values):
+        raise ValueError("--erase-list would replace the file of values. Name another file")
+    outcome = remove_rows(Version(Client(), arguments.version), values, arguments.leave)
+    if outcome.matching:
+        arguments.erase_list.write_bytes(erase_list(outcome))
+    print(report(outcome, str(arguments.erase_list)))
+    if not outcome.matching:
+        sys.exit(1)
 
 
 if __name__ == "__main__":

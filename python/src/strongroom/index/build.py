@@ -33,6 +33,8 @@ from strongroom.reads import run
 from strongroom.upload import Upload
 
 READERS = 4
+CATALOG_IN_MEMORY = 64 << 20
+"""Bytes. Only the keys of about a million shards or more go to a temporary file."""
 
 
 class Indexed(NamedTuple):
@@ -63,7 +65,7 @@ def write_index(kind: Kind, folder: Folder, listing: Iterable[Listed]) -> Head:
 
 
 def store_catalog(kind: Kind, folder: Folder, shards: Iterable[Indexed]) -> Head:
-    with tempfile.TemporaryFile() as nodes:
+    with tempfile.SpooledTemporaryFile(CATALOG_IN_MEMORY) as nodes:
         head = _catalog(kind, folder, shards, nodes)
         nodes.seek(0)
         store(folder, catalog_name(kind), encode_head(head), nodes)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import io
 import zlib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import cache, partial
 from importlib import import_module
 from itertools import chain
@@ -118,16 +119,18 @@ class Decompression:
         return taken
 
 
+def zstd_library() -> Any:
+    for name in ZSTD_LIBRARIES:
+        with suppress(ImportError):
+            return import_module(name)
+    raise ImportError(f"files that are compressed with zstd need a library: {INSTALL}")
+
+
 @cache
 def _zstd_library() -> Callable[[Iterator[bytes]], Iterator[bytes]]:
     """What decompresses the parts of one frame."""
-    for name in ZSTD_LIBRARIES:
-        try:
-            library = import_module(name)
-        except ImportError:
-            continue
-        return partial(_with_pyarrow if name == "pyarrow" else _with_zstd, library)
-    raise ImportError(f"files that are compressed with zstd need a library: {INSTALL}")
+    library = zstd_library()
+    return partial(_with_pyarrow if library.__name__ == "pyarrow" else _with_zstd, library)
 
 
 def _with_zstd(library: Any, parts: Iterator[bytes]) -> Iterator[bytes]:

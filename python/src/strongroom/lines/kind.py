@@ -70,7 +70,7 @@ class LineKind(Kind):
         if names.is_compressed(shard.name):
             return _scan_compressed(shard.name, Decompression(more))
         rows, digest = bytearray(), hashlib.blake2b(digest_size=16)
-        for offset, line in _checked_lines(shard.name, iter(more, b"")):
+        for offset, line in checked_lines(shard.name, iter(more, b"")):
             rows += SPAN.pack(offset, len(line), crc32(line))
             digest.update(line + b"\n")
         return Scan(len(rows) // SPAN.size, rows=bytes(rows), summary=digest.digest())
@@ -87,7 +87,7 @@ class LineKind(Kind):
 
 def _scan_compressed(name: str, file: Decompression) -> Scan:
     sizes, digest = array("Q"), hashlib.blake2b(digest_size=16)
-    for _, line in _checked_lines(name, file.pieces()):
+    for _, line in checked_lines(name, file.pieces()):
         sizes.append(len(line) + LINE_OVERHEAD)
         digest.update(line + b"\n")
     layout = Layout(*_blocks(sizes), file.window)
@@ -111,7 +111,7 @@ def _pairs(numbers: Iterable[int]) -> Iterator[tuple[int, int]]:
     return zip_longest(rest, rest, fillvalue=0)
 
 
-def _checked_lines(name: str, pieces: Iterator[bytes]) -> Iterator[tuple[int, bytes]]:
+def checked_lines(name: str, pieces: Iterator[bytes]) -> Iterator[tuple[int, bytes]]:
     """The lines of a file, unless its beginning shows that it has none."""
     has_line_end = False
 
