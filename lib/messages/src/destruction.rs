@@ -336,7 +336,7 @@ pub struct DestructionReceipt {
     /// How many keyed marks it has left in buckets, so that its records are refused if they come again.
     #[serde(default, skip_serializing_if = "is_default")]
     pub marks: u64,
-    /// The data set versions that were made from those with its records, when this receipt was signed. They are not erased.
+    /// The data set versions that were made from its targets, when this receipt was signed. They are not erased.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub derived: Vec<crate::metadata::DerivedVersion>,
     /// When this receipt was signed.

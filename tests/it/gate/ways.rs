@@ -131,7 +131,7 @@ pub(super) const CHANGES: &[Way] = &[
     way("StageDatasetVersion",     "LA......", "POST /{b}?dataset=v1&stage").shows("bytes_moved"),
     way("GetDatasetStaging",       "LA......", "GET /{b}?dataset=v1&stage").shows("bytes_moved").unrecorded(),
     way("UnstageDatasetVersion",   "LA......", "POST /{b}?dataset=v1&unstage").shows("not_staged"),
-    way("PutDatasetInput",         "LAP.....", "POST /{b}?dataset&input&prefix=shut/")
+    way("PutDatasetInput",         "LA......", "POST /{b}?dataset&input&prefix=shut/")
         .body(r#"{"identity":"1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d","how":"copied"}"#),
     way("PutDatasetVersion",       "LA......", "PUT /{b}?dataset=v3"),
     way("DeleteDatasetVersion",    "LA......", "DELETE /{b}?dataset=v2"),

@@ -21,7 +21,7 @@ use crate::checksum;
 use crate::error_details::invalid_argument;
 use crate::events::object_events::{ObjectChange, ObjectState};
 use crate::s3::call::{Call, MAX_ATTEMPTS, take_turn};
-use crate::s3::gate::{Access, Change, Need, Object, SeenBucket};
+use crate::s3::gate::{Access, Change, ForkedInput, Need, Object, SeenBucket};
 use crate::s3::object::new_object::{NewObject, RequestedObject, precheck};
 use crate::s3::protocol::acl::RequestedAcl;
 use crate::s3::protocol::checksum_fields::write_object_checksums;
@@ -118,6 +118,7 @@ pub(crate) async fn copy_to_bucket(
     call: &Call,
     source: &CopySourceObject,
     bucket: &Arc<SeenBucket>,
+    fork: Option<&ForkedInput>,
 ) -> S3Result<()> {
     let (key, head) = (source.permit.key(), source.look_up().await?);
     let path = format!("{}/{}", source.permit.bucket().name, key.as_str());
@@ -143,6 +144,9 @@ pub(crate) async fn copy_to_bucket(
         permit
             .require(PUT_OBJECT, &change, Need::GrantOrWriter)
             .await?;
+    }
+    if let Some(fork) = fork {
+        permit.note_fork(fork).await?;
     }
     let method = match encryption {
         Some(ObjectEncryption::Named(used)) => Method::Named(used),

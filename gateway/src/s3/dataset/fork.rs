@@ -7,7 +7,7 @@ use crate::auth::action::{GET_OBJECT, PUT_OBJECT};
 use crate::s3::call::Call;
 use crate::s3::copy::copy_object::copy_to_bucket;
 use crate::s3::copy::copy_source::CopySourceObject;
-use crate::s3::gate::{Access, Listing, Object, Permit, SeenBucket};
+use crate::s3::gate::{Access, ForkedInput, Listing, Object, Permit, SeenBucket};
 use crate::s3::protocol::error::{ERASED, RECORD_ERASED, ToS3};
 use crate::s3::protocol::response::{self, Response};
 use futures::{StreamExt, stream};
@@ -15,6 +15,7 @@ use messages::metadata::{Declaration, LINEAGE_LEVEL, ListEntry};
 use s3s::S3Result;
 use serde_json::json;
 use std::sync::Arc;
+use tokio::sync::OnceCell;
 use types::{BucketName, ObjectKey};
 
 /// Objects that are copied for one answer.
@@ -38,22 +39,28 @@ pub(super) async fn copy_page(
         .map_err(ToS3::to_s3)?;
     let keys: Vec<ObjectKey> = page.entries.into_iter().filter_map(key).collect();
     call.gate.meter().count_items(keys.len());
-    if let Some(first) = keys.first()
-        && names.has_feature_level(LINEAGE_LEVEL).await?
-    {
-        // Before any copy, so that an interruption leaves none without it.
-        let access = Access::new(PUT_OBJECT, Object::current(first.clone()));
-        let permit = call.gate.permit_item(&target, access).await?;
-        let input = input_of(names, Declaration::Copied).await?;
-        permit.note_input(common_folder(&keys), input).await?;
-    }
+    let fork = match names.has_feature_level(LINEAGE_LEVEL).await? {
+        true => Some(ForkedInput {
+            prefix: common_folder(&keys),
+            input: input_of(names, Declaration::Copied).await?,
+            noted: OnceCell::new(),
+        }),
+        false => None,
+    };
     let next = keys.last().filter(|_| page.truncated).cloned();
     let copies = stream::iter(keys).map(|key| async {
         let source = call
             .gate
             .permit_item(version, Access::new(GET_OBJECT, Object::current(key)))
             .await?;
-        match copy_to_bucket(call, &CopySourceObject::plain(source), &target).await {
+        match copy_to_bucket(
+            call,
+            &CopySourceObject::plain(source),
+            &target,
+            fork.as_ref(),
+        )
+        .await
+        {
             Err(error) if [ERASED, RECORD_ERASED].contains(&error.code().as_str()) => Ok(0),
             copied => copied.map(|()| 1),
         }

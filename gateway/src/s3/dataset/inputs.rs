@@ -2,7 +2,7 @@
 //!
 //! A stated input must be readable. Nothing that a run has noted stops the naming of a version.
 
-use crate::auth::action::{GET_OBJECT, LIST_BUCKET, PUT_OBJECT};
+use crate::auth::action::{GET_OBJECT, LIST_BUCKET, PUT_BUCKET_VERSIONING};
 use crate::error_details::invalid_argument;
 use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Listing, Object, Permit, SeenBucket, Whole};
@@ -12,7 +12,7 @@ use crate::s3::protocol::response::{Response, no_content};
 use futures::{StreamExt, stream};
 use messages::metadata::{
     DatasetDescription, DatasetIdentity, Declaration, Input, LINEAGE_LEVEL, LookupRange,
-    MAX_INPUTS, MAX_RUN_RECORDS, RUN_RECORD_NAME,
+    MAX_INPUTS, MAX_RUN_RECORDS,
 };
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use serde::Deserialize;
@@ -31,12 +31,13 @@ struct RunRecord {
     unversioned: bool,
 }
 
-/// `POST /BUCKET?dataset&input[&prefix=…]`, by an import of a version. That version may be in another cluster.
+/// `POST /BUCKET?dataset&input[&prefix=…]`, by an import of a version. That version may be in another cluster, so it is
+/// not checked, and this takes the right to name versions.
 pub(crate) async fn note(call: &Call, payload: Payload) -> S3Result<Response> {
     let prefix = call.request.text("prefix")?;
-    let record = format!("{}{RUN_RECORD_NAME}", prefix.as_deref().unwrap_or_default());
-    let access = Access::new(PUT_OBJECT, Object::current(object_key(record)?));
-    let permit = call.permit(access).await?;
+    let permit = call
+        .permit(Access::new(PUT_BUCKET_VERSIONING, Whole))
+        .await?;
     let input = serde_json::from_slice(&call.document(payload).await?.bytes).map_err(|_| {
         s3_error!(
             InvalidRequest,

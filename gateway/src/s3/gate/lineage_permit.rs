@@ -7,9 +7,15 @@ use crate::auth::caller::Requester;
 use crate::s3::protocol::error::ToS3;
 use messages::metadata::{DatasetIdentity, Input, Relation, Relatives};
 use s3s::S3Result;
+use tokio::sync::OnceCell;
 use types::{Label, ObjectKey};
 
 impl<T: Target> Permit<T> {
+    async fn noting(&self, prefix: Option<ObjectKey>, input: Input) -> S3Result<()> {
+        let noted = self.write(|client, bucket| client.note_input(bucket.id, prefix, input));
+        noted.await.map_err(ToS3::to_s3)
+    }
+
     /// Only versions that the caller may list.
     async fn visible(&self, relation: Relation) -> S3Result<Relatives> {
         let label = match self.requester() {
@@ -40,6 +46,11 @@ impl Permit<Listing> {
 }
 
 impl Permit<Whole> {
+    /// Notes that a version is imported into the keys with a prefix.
+    pub(crate) async fn note_input(&self, prefix: Option<ObjectKey>, input: Input) -> S3Result<()> {
+        self.noting(prefix, input).await
+    }
+
     /// Those of all versions that the bucket has or had.
     pub(crate) async fn descendants(&self) -> S3Result<Relatives> {
         self.visible(Relation::Descendants).await
@@ -57,10 +68,17 @@ impl Permit<Whole> {
     }
 }
 
+/// A version whose objects a fork copies into the keys with a prefix.
+pub(crate) struct ForkedInput {
+    pub(crate) prefix: Option<ObjectKey>,
+    pub(crate) input: Input,
+    pub(crate) noted: OnceCell<()>,
+}
+
 impl Permit<Object> {
-    /// Notes that a version is copied into the keys with a prefix, of which this object is one.
-    pub(crate) async fn note_input(&self, prefix: Option<ObjectKey>, input: Input) -> S3Result<()> {
-        let noted = self.write(|client, bucket| client.note_input(bucket.id, prefix, input));
-        noted.await.map_err(ToS3::to_s3)
+    /// Notes it before the first copy, so that an interruption leaves no copy without it.
+    pub(crate) async fn note_fork(&self, fork: &ForkedInput) -> S3Result<()> {
+        let note = || self.noting(fork.prefix.clone(), fork.input);
+        fork.noted.get_or_try_init(note).await.copied()
     }
 }

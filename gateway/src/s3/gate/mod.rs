@@ -32,6 +32,7 @@ pub(crate) use access::{Access, Change, Listing, Need, Object, OpenUpload, Targe
 pub(crate) use account_permit::AccountPermit;
 pub(crate) use asker::{Gatehouse, origin_of};
 pub(crate) use decision::SeenBucket;
+pub(crate) use lineage_permit::ForkedInput;
 pub(crate) use permit::Permit;
 pub(crate) use range_reader::{PermittedRange, RangeReader};
 pub(crate) use stamp::Stamp;

@@ -319,7 +319,7 @@ service! {
         /// What a data set version says about itself. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(dataset))]
         fn dataset_description(dataset: BucketId) -> DatasetDescription;
-        /// The keys of the records of runs that begin with `prefix`: at most one more than [`MAX_RUN_RECORDS`]. Linearizable.
+        /// The keys of the records of runs that begin with `prefix`: all, or more than [`MAX_RUN_RECORDS`]. Linearizable.
         #[call(ReadOnly, by: Metadata | Gateway, audit: Read, scope: read(bucket))]
         fn run_records(bucket: BucketId, prefix: String) -> Vec<ObjectKey>;
         /// Notes that a version is copied into the keys that begin with `prefix`. It is an input of their later versions.

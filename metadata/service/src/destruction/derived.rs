@@ -62,7 +62,11 @@ impl Destructions {
             }
         }
         let erased = buckets.iter().map(|it| (*it, number)).collect();
-        self.derived(None, stored, erased).await
+        let mut all = BTreeSet::from_iter(self.derived(None, stored, erased).await?);
+        for finding in findings.iter().filter(|it| !it.target.is_record()) {
+            all.extend(self.derived_from(&finding.target).await?);
+        }
+        Ok(all.into_iter().collect())
     }
 
     /// Of a whole bucket or data set version. An object has none here: the resolver names those of records.

@@ -4,8 +4,9 @@
 
 use super::Objects;
 use messages::metadata::{
-    Dataset, DatasetDescription, DatasetObjects, Declaration, Input, ListObjects, MAX_INPUTS,
-    MAX_RUN_RECORDS, MetadataError, Relation, Relative, Relatives,
+    AUTOMATIC_VERSIONS, Dataset, DatasetDescription, DatasetObjects, Declaration, Input,
+    ListObjects, MAX_INPUTS, MAX_RUN_RECORDS, MetadataError, RUN_RECORD_NAME, Relation, Relative,
+    Relatives,
 };
 use metadata_state::command::{Command, NamespaceCommand};
 use metadata_state::feature_level;
@@ -15,8 +16,8 @@ use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
-    COPIED_INPUTS, CopiedInputRow, DESCRIPTIONS, DatasetRow, DescriptionRow, Folders, IDENTITIES,
-    RUN_RECORDS, TableKey, escape,
+    COPIED_INPUTS, CopiedInputRow, DESCRIPTIONS, DatasetRow, DescriptionRow, Folders, HEADS,
+    IDENTITIES, RUN_RECORDS, TableKey, escape,
 };
 use std::collections::BTreeSet;
 use types::{BucketId, Label, ObjectKey};
@@ -39,7 +40,17 @@ impl Objects {
         escape(&prefix, &mut from);
         let read = move |store: &Store| {
             let rows = RUN_RECORDS.entries(store, &from).take(MAX_RUN_RECORDS + 1);
-            rows.map(|row| Ok(row?.0.1)).collect()
+            let mut keys = rows
+                .map(|row| Ok(row?.0.1))
+                .collect::<Result<Vec<_>, StoreError>>()?;
+            // A record from below the feature level has no row.
+            if let Ok(own) = ObjectKey::try_from(prefix + RUN_RECORD_NAME)
+                && !keys.contains(&own)
+                && HEADS.contains(store, &(bucket, own.clone()))?
+            {
+                keys.push(own);
+            }
+            Ok(keys)
         };
         self.core.read(read).await
     }
@@ -107,8 +118,11 @@ impl Objects {
             if let (true, Some(of), Some(identity)) =
                 (is_described, &version.dataset, version.dataset_identity())
             {
+                // A version that the cluster keeps or recalls under its own number has lost its description.
+                let is_whole =
+                    row.is_some() || version.name.version_number() <= Some(AUTOMATIC_VERSIONS);
                 let description = self.open_description(of.bucket, row).await?;
-                relative.digest = Some(description.digest(identity));
+                relative.digest = is_whole.then(|| description.digest(identity));
                 relative.unversioned = description.unversioned;
                 relative.incomplete = description.incomplete;
                 relative.card = description.card;

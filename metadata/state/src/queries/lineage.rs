@@ -9,8 +9,8 @@ use crate::queries::versions::{find_named, find_object};
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BUCKETS, COPIED_INPUTS, DERIVED, DatasetRow, ERASED_SPANS, Folders, IDENTITIES, SpanRow,
-    TableKey, VERSION_HISTORY,
+    BUCKETS, COPIED_INPUTS, DERIVED, DatasetRow, ERASED_SPANS, Folders, HistoryRow, IDENTITIES,
+    SpanRow, TableKey, VERSION_HISTORY, VERSION_IDS, VERSION_PREFIXES,
 };
 use messages::metadata::{Bucket, DatasetIdentity, DerivedVersion, Input, ObjectVersion};
 use std::collections::btree_map::Entry;
@@ -37,7 +37,7 @@ pub struct Reached {
 }
 
 /// The data set versions that a bucket has or had, by ascending revision.
-struct VersionHistory(Vec<(u64, DatasetIdentity, Folders)>);
+struct VersionHistory(Vec<(u64, HistoryRow)>);
 
 impl Reader {
     fn sees(reader: Option<&Self>, tenant: TenantId, label: &Label) -> bool {
@@ -157,7 +157,7 @@ pub fn derived_versions(
     Ok(all)
 }
 
-/// The identity of a data set version, or those of all versions that a bucket has or had.
+/// The identity of a data set version, or those of all versions that a bucket has or had. Either may be gone.
 ///
 /// # Errors
 /// When the store is broken.
@@ -170,7 +170,7 @@ pub fn identities_of(
         None => VersionHistory::read(rows, id)?
             .0
             .iter()
-            .map(|it| it.1)
+            .map(|it| it.1.identity)
             .collect(),
     })
 }
@@ -208,15 +208,51 @@ pub fn span_of(
     if let Some((first, head)) = revisions.first_mut().zip(find_object(rows, key, version)?) {
         first.start = first.start.min(head.born);
     }
-    if let Some(found) = find_named(rows, key, ObjectVersion::Id(version))? {
-        let start = revisions.last().map_or(found.born, |it| it.end);
-        let end = found.superseded.unwrap_or(start);
-        if start < end {
-            revisions.push(start..end);
-        }
+    let stored = find_named(rows, key, ObjectVersion::Id(version))?;
+    let start = revisions
+        .last()
+        .map(|it| it.end)
+        .or(stored.as_ref().map(|it| it.born));
+    let end = match stored {
+        Some(found) => found.superseded,
+        None => VERSION_IDS
+            .get(rows, &version)?
+            .and_then(|it| it.superseded),
+    };
+    if let Some((start, end)) = start.zip(end)
+        && start < end
+    {
+        revisions.push(start..end);
     }
-    let folders = Folders::of(key.0, Some(&key.1));
-    Ok(SpanRow { revisions, folders })
+    let prefixes = prefixes_of(rows, key)?;
+    Ok(SpanRow {
+        revisions,
+        prefixes,
+    })
+}
+
+/// The digests of the prefixes of versions that a key begins with. It reads two rows for each length that they have.
+fn prefixes_of(
+    rows: &impl Rows,
+    (bucket, key): &(BucketId, ObjectKey),
+) -> Result<Vec<u32>, StoreError> {
+    let (key, mut all, mut shortest) = (key.as_str().as_bytes(), Vec::new(), 0_u64);
+    let end = (*bucket, key.len() as u64 + 1).bytes();
+    while shortest <= key.len() as u64 {
+        let next = VERSION_PREFIXES
+            .entries_between(rows, &(*bucket, shortest).bytes(), &end)
+            .next();
+        let Some(((_, length, _), ())) = next.transpose()? else {
+            break;
+        };
+        let prefix = usize::try_from(length).ok().and_then(|it| key.get(..it));
+        let digest = prefix_digest(*bucket, prefix.ok_or(StoreError::Damaged)?);
+        if VERSION_PREFIXES.contains(rows, &(*bucket, length, digest))? {
+            all.push(digest);
+        }
+        shortest = length + 1;
+    }
+    Ok(all)
 }
 
 /// Collects the data set versions that have or had some object versions.
@@ -280,8 +316,10 @@ impl Holders {
             let within = history.0[first..]
                 .iter()
                 .take_while(|it| it.0 < revisions.end);
-            for (_, identity, _) in within.filter(|it| it.2.contain(&span.folders)) {
-                *self.found.entry((bucket, *identity)).or_default() += 1;
+            for (_, version) in within {
+                if version.prefix.is_none_or(|it| span.prefixes.contains(&it)) {
+                    *self.found.entry((bucket, version.identity)).or_default() += 1;
+                }
             }
         }
         Ok(())
@@ -291,7 +329,7 @@ impl Holders {
 impl VersionHistory {
     fn read(rows: &impl Rows, bucket: BucketId) -> Result<Self, StoreError> {
         let all = VERSION_HISTORY.entries(rows, &bucket.bytes());
-        let all = all.map(|row| row.map(|((_, revision), it)| (revision, it.identity, it.folders)));
+        let all = all.map(|row| row.map(|((_, revision), it)| (revision, it)));
         all.collect::<Result<_, _>>().map(Self)
     }
 }

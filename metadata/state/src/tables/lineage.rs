@@ -1,8 +1,9 @@
 //! Rows of the lineage of data set versions. They outlive what they are about, so they have no names.
 
-use super::{HashedObject, ReadKey, TableKey};
+use super::{ReadKey, TableKey};
 use messages::metadata::{DatasetIdentity, Input};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use std::ops::Range;
 use types::Label;
 use types::id::{BucketId, TenantId};
@@ -24,7 +25,8 @@ pub struct DerivedRow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryRow {
     pub identity: DatasetIdentity,
-    pub folders: Folders,
+    /// The [digest](prefix_digest) of its prefix.
+    pub prefix: Option<u32>,
 }
 
 /// A version that was copied into a bucket.
@@ -40,19 +42,22 @@ pub struct CopiedInputRow {
 pub struct SpanRow {
     /// The revisions at which its key showed it.
     pub revisions: Vec<Range<u64>>,
-    pub folders: Folders,
+    /// The [digests](prefix_digest) of those prefixes of versions that its key begins with.
+    pub prefixes: Vec<u32>,
+}
+
+/// The first 4 bytes of the SHA-256 of the bucket's id and the prefix.
+pub fn prefix_digest(bucket: BucketId, prefix: &[u8]) -> u32 {
+    let digest = Sha256::digest([&bucket.bytes(), prefix].concat());
+    u32::from_be_bytes(*digest.first_chunk().expect("SHA-256 has 32 bytes"))
 }
 
 impl Folders {
     pub fn of(bucket: BucketId, key: Option<&ObjectKey>) -> Self {
         let text = key.map_or("", ObjectKey::as_str);
-        let digest = |(end, _)| {
-            let folder = ObjectKey::try_from(text[..=end].to_owned()).ok()?;
-            let digest = HashedObject::new(bucket, &folder).digest;
-            digest.first_chunk().copied().map(u32::from_be_bytes)
-        };
+        let digest = |(end, _)| prefix_digest(bucket, &text.as_bytes()[..=end]);
         // Deeper folders count as their parent.
-        Self(text.match_indices('/').take(8).filter_map(digest).collect())
+        Self(text.match_indices('/').take(8).map(digest).collect())
     }
 
     pub fn contain(&self, other: &Self) -> bool {

@@ -83,7 +83,7 @@ pub use key::{
 };
 pub use key_rotation::ResealWalkRow;
 pub use lifecycle::{LifecyclePosition, LifecycleRow, LifecycleWalk, WalkCounts};
-pub use lineage::{CopiedInputRow, DerivedRow, Folders, HistoryRow, SpanRow};
+pub use lineage::{CopiedInputRow, DerivedRow, Folders, HistoryRow, SpanRow, prefix_digest};
 pub use marks::{MarkPlace, MarkRow, MarkedDigest, NewMark, ShortTag};
 pub use namespace::{
     BlobRow, BlobRowLocation, BucketIdRow, BucketRow, ClockRow, DeadBlobRow, DeletionHoldRow,
@@ -365,8 +365,11 @@ pub const IDENTITIES: Table<(DatasetIdentity, BucketId), Vec<DatasetIdentity>> =
 /// still leads to its descendants.
 pub const DERIVED: Table<(DatasetIdentity, DatasetIdentity, BucketId), DerivedRow> =
     Table::new(0xa3, "derived");
-/// The data set versions that buckets have or had, by the revision that they show.
+/// The data set versions that buckets have or had, by the revision that they show. A removed version also stands
+/// under its own id. The rows stay, for receipts.
 pub const VERSION_HISTORY: Table<(BucketId, u64), HistoryRow> = Table::new(0xa4, "version history");
+/// The prefixes of those versions, by bucket, length and digest.
+pub const VERSION_PREFIXES: Table<(BucketId, u64, u32), ()> = Table::new(0xa8, "version prefixes");
 /// What forks and imports have copied into buckets.
 pub const COPIED_INPUTS: Table<(BucketId, DatasetIdentity), CopiedInputRow> =
     Table::new(0xa5, "copied inputs");

@@ -11,6 +11,9 @@ from strongroom.client import Client
 
 LINES_IN_A_STEP = 200
 
+_LAST_OWN_NUMBER = 4_000_000_000
+"""Replication names the versions above it."""
+
 
 class Content(NamedTuple):
     """An object version."""
@@ -37,6 +40,7 @@ class Version:
         prefixes = {
             each["version"]: each["prefix"] or ""
             for each in self._call("list_dataset_versions")["versions"]
+            if each["version"] <= _LAST_OWN_NUMBER
         }
         if self.number not in prefixes:
             raise ValueError(f"{self.bucket} has no version v{self.number}")

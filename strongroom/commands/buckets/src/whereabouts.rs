@@ -50,8 +50,7 @@ impl Whereabouts {
                 .map(|all| Vec::from_iter(all.into_iter().map(bucket)))
         };
         found.copies = buckets_with(target).await?;
-        let derived = of_all_pages(servers, target, |page| page.derived).await?;
-        found.derived.extend(derived.into_iter().map(|it| it.name));
+        found.derived = derived_from(servers, target).await?;
         let mut related = BTreeSet::new();
         let tenant = buckets
             .iter()
@@ -146,6 +145,18 @@ pub(crate) async fn holders_of(
     target: &DestructionTarget,
 ) -> Result<BTreeSet<CopyHolder>, MetadataError> {
     of_all_pages(servers, target, |page| page.buckets).await
+}
+
+/// The data set versions that were made from a bucket or a version.
+pub(crate) async fn derived_from(
+    servers: &RemoteMetadata,
+    target: &DestructionTarget,
+) -> Result<Vec<BucketName>, MetadataError> {
+    let (DestructionTarget::Bucket { .. } | DestructionTarget::Dataset { .. }) = target else {
+        return Ok(Vec::new());
+    };
+    let all = of_all_pages(servers, target, |page| page.derived).await?;
+    Ok(all.into_iter().map(|it| it.name).collect())
 }
 
 /// The buckets from which a copy of a target may have left for another site. They need not have it any more.

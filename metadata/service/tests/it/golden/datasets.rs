@@ -15,7 +15,7 @@ use strongroom_metadata::request_digest::RequestDigest;
 use strongroom_metadata::tables::*;
 use strongroom_metadata::tables::{
     COPIED_INPUTS, CopiedInputRow, DERIVED, DerivedRow, ERASED_SPANS, Folders, HistoryRow,
-    IDENTITIES, RUN_RECORDS, SpanRow, VERSION_HISTORY,
+    IDENTITIES, RUN_RECORDS, SpanRow, VERSION_HISTORY, VERSION_PREFIXES,
 };
 use strongroom_metadata::{Refusal, Reply};
 use types::id::{BucketId, VersionId};
@@ -236,8 +236,9 @@ pub(super) fn rows(golden: &mut Samples) {
     golden.check_row("derived", &DERIVED, &(IDENTITY, IDENTITY, BUCKET), &derived);
     let former = HistoryRow {
         identity: IDENTITY,
-        folders: folders(),
+        prefix: Some(7),
     };
+    golden.check_row("version prefix", &VERSION_PREFIXES, &(BUCKET, 6, 7), &());
     golden.check_row("version history", &VERSION_HISTORY, &(BUCKET, 72), &former);
     golden.check_row(
         "copied input",
@@ -249,7 +250,7 @@ pub(super) fn rows(golden: &mut Samples) {
     golden.check_row("run record", &RUN_RECORDS, &(BUCKET, record), &());
     let span = SpanRow {
         revisions: vec![3..72, 80..81],
-        folders: folders(),
+        prefixes: vec![7],
     };
     let at = (BUCKET, 31, types::VersionId::new([9; 16]));
     golden.check_row("erased span", &ERASED_SPANS, &at, &span);

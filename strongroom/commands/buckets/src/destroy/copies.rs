@@ -1,17 +1,22 @@
 //! The buckets in which copies of what `strongroom destroy begin` deletes stay readable.
 
-use crate::whereabouts::holders_of;
+use crate::resolution::words;
+use crate::whereabouts::{derived_from, holders_of};
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use messages::copies::{CopyHolder, UNKNOWN_COPIES};
 use messages::destruction::DestructionTarget;
+use messages::resolution::Fate;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::BucketName;
 
 /// The copies of each target, outside of the buckets that are deleted as well.
 pub(super) struct FoundCopies {
     holders: Vec<(DestructionTarget, BTreeSet<CopyHolder>)>,
+    /// Of each target. The resolver names those of records.
+    derived: Vec<Vec<BucketName>>,
 }
 
 /// Searches for the copies of these targets.
@@ -19,6 +24,7 @@ pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<F
     cluster.ask(async |servers: &RemoteMetadata| {
         let mut found = FoundCopies {
             holders: Vec::new(),
+            derived: Vec::new(),
         };
         for target in targets {
             let holders = holders_of(servers, target).await;
@@ -32,6 +38,7 @@ pub(super) fn find(cluster: &Cluster, targets: &[DestructionTarget]) -> Result<F
                         .iter()
                         .any(|other| other.is_record() && other.bucket() == holder.id)
             });
+            found.derived.push(derived_from(servers, target).await?);
             found.holders.push((target.clone(), holders));
         }
         Ok(found)
@@ -42,7 +49,8 @@ impl FoundCopies {
     /// Adds the copies to the plans of the same targets.
     pub(super) fn add_to(&self, plans: &mut Value) {
         let plans = plans.as_array_mut().into_iter().flatten();
-        for (plan, (_, holders)) in plans.zip(&self.holders) {
+        for ((plan, (_, holders)), derived) in plans.zip(&self.holders).zip(&self.derived) {
+            plan["derived"] = json!(derived);
             plan["copies"] = json!(holders);
             plan["unknown_copies"] = UNKNOWN_COPIES.into();
         }
@@ -59,6 +67,9 @@ impl FoundCopies {
                 "copies of {target} stay readable in {}",
                 buckets_text(holders)
             ));
+        }
+        for name in BTreeSet::from_iter(self.derived.iter().flatten()) {
+            lines.push(format!("{}: {name}", words(Fate::Derived)));
         }
         lines.push(format!("copies that cannot be known: {UNKNOWN_COPIES}"));
         lines.join("\n")

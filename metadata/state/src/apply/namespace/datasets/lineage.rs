@@ -10,8 +10,8 @@ use crate::store::StoreError;
 use crate::store::txn::{Rows, Txn};
 use crate::tables::{
     BUCKETS, COPIED_INPUTS, CopiedInputRow, DATASETS, DERIVED, DatasetRow, DerivedRow,
-    ERASED_SPANS, Folders, HistoryRow, IDENTITIES, NAMED_REVISIONS, NAMESPACE_LEVEL, REVISION,
-    RUN_RECORDS, TableKey, VERSION_HISTORY,
+    ERASED_SPANS, HistoryRow, IDENTITIES, NAMED_REVISIONS, NAMESPACE_LEVEL, REVISION, RUN_RECORDS,
+    TableKey, VERSION_HISTORY, VERSION_PREFIXES, prefix_digest,
 };
 use messages::metadata::{AUTOMATIC_VERSIONS, Dataset, DatasetIdentity, is_run_record};
 use types::id::{BucketId, VersionId};
@@ -44,18 +44,20 @@ pub(super) fn add_version(
     id: BucketId,
     row: &DatasetRow,
 ) -> Result<(), StoreError> {
-    if is_kept(txn)? {
-        let (identity, folders) = (
-            row.shown_identity(),
-            Folders::of(row.source, row.prefix.as_ref()),
-        );
-        IDENTITIES.put(txn, &(identity, id), &Vec::new());
-        VERSION_HISTORY.put(
-            txn,
-            &(row.source, row.revision),
-            &HistoryRow { identity, folders },
-        );
+    if !is_kept(txn)? {
+        return Ok(());
     }
+    let (identity, mut prefix) = (row.shown_identity(), None);
+    if let Some(text) = row.prefix.as_ref().map(|it| it.as_str().as_bytes()) {
+        let digest = *prefix.insert(prefix_digest(row.source, text));
+        VERSION_PREFIXES.put(txn, &(row.source, text.len() as u64, digest), &());
+    }
+    IDENTITIES.put(txn, &(identity, id), &Vec::new());
+    VERSION_HISTORY.put(
+        txn,
+        &(row.source, row.revision),
+        &HistoryRow { identity, prefix },
+    );
     Ok(())
 }
 
@@ -76,7 +78,10 @@ pub(super) fn set_inputs(
     IDENTITIES.put(txn, &(identity, version.id), &inputs.to_vec());
     let row = DerivedRow { tenant, label };
     for input in inputs {
-        DERIVED.put(txn, &(*input, identity, bucket), &row);
+        // A version that gets another number keeps the label at which it was named.
+        if !DERIVED.contains(txn, &(*input, identity, bucket))? {
+            DERIVED.put(txn, &(*input, identity, bucket), &row);
+        }
     }
     Ok(())
 }
@@ -92,9 +97,18 @@ pub(super) fn remove_version(
     }
     let identity = row.shown_identity();
     IDENTITIES.delete(txn, &(identity, id));
-    let is_automatic = row.name.version_number() > Some(AUTOMATIC_VERSIONS);
-    if is_automatic && !DERIVED.has_any(txn, &identity.bytes())? {
+    let is_passing = row.name.version_number() > Some(AUTOMATIC_VERSIONS) && row.named == 0;
+    if is_passing && !DERIVED.has_any(txn, &identity.bytes())? {
         VERSION_HISTORY.delete(txn, &(row.source, row.revision));
+    } else {
+        VERSION_HISTORY.put(
+            txn,
+            &(id, 0),
+            &HistoryRow {
+                identity,
+                prefix: None,
+            },
+        );
     }
     Ok(())
 }
@@ -112,7 +126,7 @@ pub(in crate::apply) fn note_input(
     let key = (bucket, new.input.identity);
     let mut row = COPIED_INPUTS.get(txn, &key)?.unwrap_or_else(|| new.clone());
     row.folders = row.folders.common(&new.folders);
-    row.input.digest = row.input.digest.or(new.input.digest);
+    row.input.digest = new.input.digest.or(row.input.digest);
     COPIED_INPUTS.put(txn, &key, &row);
     Ok(Reply::Done)
 }
@@ -160,16 +174,10 @@ pub(in crate::apply) fn note_erasure(
 }
 
 pub(in crate::apply) fn has_any(rows: &impl Rows, bucket: BucketId) -> Result<bool, StoreError> {
-    let bucket = bucket.bytes();
-    Ok(VERSION_HISTORY.has_any(rows, &bucket)?
-        || COPIED_INPUTS.has_any(rows, &bucket)?
-        || ERASED_SPANS.has_any(rows, &bucket)?)
+    COPIED_INPUTS.has_any(rows, &bucket.bytes())
 }
 
-/// Removes some rows of a deleted bucket. Returns whether there were any.
+/// Removes some inputs of a deleted bucket. Returns whether there were any.
 pub(in crate::apply) fn clear(txn: &mut Txn<'_>, bucket: BucketId) -> Result<bool, StoreError> {
-    let (bucket, most) = (bucket.bytes(), CLEARED_PER_COMMAND);
-    Ok(VERSION_HISTORY.clear_some(txn, &bucket, most)?
-        || COPIED_INPUTS.clear_some(txn, &bucket, most)?
-        || ERASED_SPANS.clear_some(txn, &bucket, most)?)
+    COPIED_INPUTS.clear_some(txn, &bucket.bytes(), CLEARED_PER_COMMAND)
 }
