@@ -29,6 +29,8 @@ const MAX_REQUEST_BYTES: u32 = 1 << 20;
 /// The C library and Python size their buffers by it.
 const PREFERRED_READ_BYTES: u32 = 64 << 10;
 const KEY_ATTRIBUTE: &str = "user.strongroom.key";
+/// The Python package notes it among the inputs of a run.
+const IDENTITY_ATTRIBUTE: &str = "user.strongroom.identity";
 /// The patience with a read that the kernel repeats.
 const BRIEFLY: Duration = Duration::from_millis(200);
 
@@ -151,18 +153,21 @@ impl Filesystem for Requests {
     }
 
     fn getxattr(&self, _: &Request, number: INodeNo, name: &OsStr, room: u32, reply: ReplyXattr) {
-        if name != KEY_ATTRIBUTE {
+        let value = if name == KEY_ATTRIBUTE {
+            self.server.names.tree().key(inode(number))
+        } else if name == IDENTITY_ATTRIBUTE {
+            self.server.names.identity().to_owned()
+        } else {
             return reply.error(Errno::ENODATA);
-        }
-        let key = self.server.names.tree().key(inode(number));
-        match u32::try_from(key.len()) {
+        };
+        match u32::try_from(value.len()) {
             Ok(length) if room == 0 => reply.size(length),
-            Ok(length) if length <= room => reply.data(key.as_bytes()),
+            Ok(length) if length <= room => reply.data(value.as_bytes()),
             _ => reply.error(Errno::ERANGE),
         }
     }
 
-    /// The key is not listed, so that `cp -a` does not copy it.
+    /// No attribute is listed, so that `cp -a` copies none.
     fn listxattr(&self, _: &Request, _: INodeNo, room: u32, reply: ReplyXattr) {
         match room {
             0 => reply.size(0),

@@ -67,6 +67,10 @@ impl Names {
         })
     }
 
+    pub(crate) fn identity(&self) -> &str {
+        self.version.identity()
+    }
+
     pub(crate) fn tree(&self) -> RwLockReadGuard<'_, Tree> {
         self.tree.read()
     }
