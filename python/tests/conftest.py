@@ -11,6 +11,7 @@ from weakref import WeakValueDictionary
 
 import pytest
 from fake import Store, serve
+from inputs import forget_inputs
 from relays import NAME, Relay, relays_to
 
 from strongroom import Client, client, outage, shared_memory
@@ -38,6 +39,7 @@ def store(monkeypatch: pytest.MonkeyPatch) -> Iterator[Store]:
     monkeypatch.setattr(client, "_defaults", WeakValueDictionary())
     monkeypatch.setattr(shared_memory, "_by_name", {})
     monkeypatch.setattr(lineage, "_process", lineage.Process())
+    forget_inputs()
     monkeypatch.setattr(outage, "LONGEST_PAUSE", 0.01)
     monkeypatch.setattr(outage, "FIRST_PAUSE", 0.01)
     with serve() as store:

@@ -27,6 +27,8 @@ class Store:
     def __init__(self) -> None:
         self.objects: dict[str, bytes] = {}
         """By `BUCKET/KEY`."""
+        self.identities: dict[str, str] = {}
+        """Of the buckets that are data set versions."""
         self.no_batches: tuple[int, str] | None = None
         """Status and code with which the batch call is refused."""
         self.breaks: list[int] = []
@@ -156,6 +158,8 @@ class Handler(BaseHTTPRequestHandler):
         with self.store.changing:
             if path in self.store.withheld:
                 self._refuse(403, "AccessDenied")
+            elif path in self.store.identities:
+                self._answer(200, b"")
             elif path in self.store.objects:
                 date = self.store.dates.get(path, BEGIN)
                 self._answer(200, self.store.objects[path], date, self.store.tag(path))
@@ -295,6 +299,9 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Last-Modified", formatdate(date, usegmt=True))
         if tag:
             self.send_header("ETag", tag)
+        identity = self.store.identities.get(urlsplit(self.path).path.strip("/").partition("/")[0])
+        if identity and status < 300:
+            self.send_header("x-strongroom-dataset-identity", identity)
         self.end_headers()
         if self.command != "HEAD":
             self.wfile.write(body)

@@ -60,7 +60,7 @@ def test_a_save_that_ends_anywhere_leaves_a_whole_model(store: Store, before: Mo
         save_pretrained(OLD, ADDRESS)
         assert loaded() == OLD
         files = json.loads(store.objects[f"runs/a/{MANIFEST}"])["files"]
-        used = (*OLD, MANIFEST, *(files[name][0] for name in OLD))
+        used = (*OLD, MANIFEST, ".srinputs", *(files[name][0] for name in OLD))
         assert set(store.objects) == {f"runs/a/{name}" for name in used}
 
 
@@ -149,7 +149,7 @@ def test_a_refused_deletion_loses_no_model(store: Store, caplog: pytest.LogCaptu
     assert not store.objects["runs/a/model.safetensors"], "other programs would load it"
     store.intercept = lambda *_: None
     save_pretrained(NEW, ADDRESS)
-    assert set(store.objects) == {f"runs/a/{name}" for name in (*NEW, MANIFEST)}
+    assert set(store.objects) == {f"runs/a/{name}" for name in (*NEW, MANIFEST, ".srinputs")}
 
 
 def test_an_address_never_becomes_a_local_folder(tmp_path: Path) -> None:

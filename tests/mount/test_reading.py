@@ -7,6 +7,7 @@ import mmap
 import os
 import random
 import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -175,3 +176,17 @@ def test_little_is_read_ahead_in_vain(hall, mount, pattern, apart, most):
     files = sorted(mount(f"s3://{bucket}--v1", profile=user).folder.glob(pattern))
     used = sum(len(it.read_bytes()) for it in files[::apart])
     assert sum(it["bytes"] for it in hall.reads(user)) <= used * 1.2 + most
+
+
+def test_a_run_notes_the_mount_that_it_reads(hall, mount):
+    bucket = hall.version({"a": b"1"})
+    read = mount(f"s3://{bucket}--v1")
+    mount(f"s3://{hall.version({'b': b'2'})}--v1")
+    answer = hall.s3("steward0").client.head_bucket(Bucket=f"{bucket}--v1")
+    identity = answer["ResponseMetadata"]["HTTPHeaders"]["x-strongroom-dataset-identity"]
+    program = "import sys, strongroom.inputs.process as process; open(sys.argv[1]); "
+    program += "print(*process.current().inputs, process.current().unversioned)"
+    package = {"PYTHONPATH": str(Path(__file__).parents[2] / "python" / "src")}
+    command = [sys.executable, "-c", program, read.folder / "a"]
+    noted = subprocess.check_output(command, env=os.environ | package, text=True)
+    assert noted.split() == [identity, "False"]

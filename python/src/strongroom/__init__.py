@@ -8,6 +8,7 @@ strongroom.Lines        samples that are lines of JSON
 strongroom.Rows         samples that are rows of Parquet or Arrow
 strongroom.MDS          samples of MosaicML's shards
 strongroom.Mixture      samples of several data sets, by weight
+strongroom.note_input   adds a version to the inputs that checkpoints and models name
 strongroom.torch        data sets for PyTorch
 strongroom.checkpoint   checkpoints of torch.distributed.checkpoint
 strongroom.huggingface  Hugging Face's Trainer and models, saved to the store
@@ -26,6 +27,8 @@ from strongroom.errors import (
     StaleIndexError,
     UnavailableError,
 )
+from strongroom.inputs import mounts as _mounts
+from strongroom.inputs.told import note_input
 from strongroom.lines import Lines
 from strongroom.mds import MDS
 from strongroom.mixture import Mixture
@@ -56,4 +59,7 @@ __all__ = [
     "Tokens",
     "UnavailableError",
     "models",
+    "note_input",
 ]
+
+_mounts.watch()

@@ -27,6 +27,7 @@ from strongroom.call import missing_error as missing_error
 from strongroom.credentials import REFUSED
 from strongroom.errors import BrokenAnswerError
 from strongroom.gateways.routing import asking
+from strongroom.inputs.stored import note_answer, note_items
 from strongroom.memory_file import RequestBody
 from strongroom.near.reads import NearReads
 from strongroom.outage import Outage, error_code, is_renewal_late, may_pass, status
@@ -261,7 +262,9 @@ class Client:
                 body.seek(0)
             return method(**parameters)
 
-        return self._insist(request, f"s3://{parameters['Bucket']}/{what}")
+        answer = self._insist(request, f"s3://{parameters['Bucket']}/{what}")
+        note_answer(self, parameters["Bucket"], answer)
+        return answer
 
     def expect_store(self) -> None:
         """From now on, waits also for a store that has never answered. That suits a checkpoint:
@@ -322,6 +325,8 @@ class Client:
     def _resumed(self, part: Part) -> Iterator[Body]:
         """What was found for each item, from as many requests as are necessary."""
         call, most, outage = part.call, MOST_ITEMS, Outage()
+        # A client that expects its store reads checkpoints. Sources that share it note their data.
+        note_items(self, call.bucket, part.items, are_data=not self._expects_store)
         while part.items and not call.ended.is_set():
             asked, arrived = part._replace(items=part.items[:most]), 0
             try:

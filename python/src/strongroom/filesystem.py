@@ -13,12 +13,20 @@ from typing import Any
 from aiobotocore.config import AioConfig
 from aiobotocore.credentials import create_credential_resolver
 from aiobotocore.httpsession import AIOHTTPSession
+from fsspec.asyn import sync_wrapper
 from s3fs import S3FileSystem
 
 from strongroom.addresses import Addresses, store_endpoints
 from strongroom.credentials import AsyncRenewed, Lookup
 from strongroom.gateways.aio import GatewaySession, Spreading
 from strongroom.index.kind import SUFFIX
+from strongroom.inputs import process
+from strongroom.inputs.record import NAME, Record, decode, encode, is_record, of_identity
+from strongroom.inputs.stored import identity_in
+
+CHECKPOINT = ".ckpt"
+"""How Lightning's checkpoints end. Those in one folder share its record of inputs."""
+STORING = ("put_object", "complete_multipart_upload")
 
 
 class StrongroomFileSystem(S3FileSystem):
@@ -44,12 +52,36 @@ class StrongroomFileSystem(S3FileSystem):
                 raise ValueError("your own session takes one endpoint: pass it as endpoint_url")
         self._aio_session = session
 
+    async def _call_s3(self, method: str, *more: Any, **request: Any) -> Any:
+        """Every request of s3fs passes here."""
+        key = str(request.get("Key", ""))
+        is_checkpoint = key.endswith(CHECKPOINT)
+        beside = f"{request.get('Bucket')}/{key[: key.rfind('/') + 1]}{NAME}"
+        if is_checkpoint and method in STORING:
+            record = process.of_all_ranks() | (await self._record(beside) or Record())
+            await self._pipe_file(beside, encode(record))
+        answer = await super()._call_s3(method, *more, **request)
+        if method == "get_object" and not is_record(key):
+            identity = identity_in(answer)
+            saved = await self._record(beside) if is_checkpoint and not identity else None
+            process.note(saved or of_identity(identity))
+        return answer
+
+    call_s3 = sync_wrapper(_call_s3)
+
+    async def _record(self, path: str) -> Record | None:
+        try:
+            return decode(await self._cat_file(path))
+        except (FileNotFoundError, PermissionError):
+            return None
+
     async def _glob(self, path: str, **options: Any) -> Any:
         """`datasets` would take `_0.jsonl.srindex` for data. Whole folders are still listed,
-        copied and removed with their index.
+        copied and removed with their index and their record of inputs.
         """
         found = await super()._glob(path, **options)
-        names = [name for name in found if path.endswith(SUFFIX) or not name.endswith(SUFFIX)]
+        hidden = tuple(it for it in (SUFFIX, f"/{NAME}") if not path.endswith(it))
+        names = [name for name in found if not name.endswith(hidden)]
         return {name: found[name] for name in names} if isinstance(found, dict) else names
 
 

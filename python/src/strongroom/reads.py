@@ -12,7 +12,6 @@ A round is one request for each client in it. Only `_fetch` does I/O.
 from __future__ import annotations
 
 import copy
-import re
 from collections import deque
 from collections.abc import Generator, Hashable, Iterable, Iterator, Sequence
 from http import HTTPStatus
@@ -25,6 +24,9 @@ from strongroom.batch import Item, Missing
 from strongroom.call import ERASED, erased_error
 from strongroom.client import Client, default_client, missing_error
 from strongroom.errors import ErasedError, StaleIndexError
+from strongroom.inputs import process
+from strongroom.inputs.record import UNVERSIONED
+from strongroom.inputs.stored import VERSION, identity_in
 
 T = TypeVar("T")
 Found = list[bytes | Missing]
@@ -41,6 +43,16 @@ class Origin:
         self.client = client or default_client()
         self.into = into
         """Gives the memory for each body, as for `Client.get`."""
+        self._note_if_unversioned()
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self._note_if_unversioned()
+
+    def _note_if_unversioned(self) -> None:
+        """The client notes versions. It cannot tell other data from checkpoints."""
+        if not VERSION.fullmatch(self.bucket):
+            process.note(UNVERSIONED)
 
     def plain(self) -> Origin:
         """The same, with bodies that are `bytes`."""
@@ -50,16 +62,16 @@ class Origin:
 
     def version(self) -> dict[str, str]:
         """The identity of the bucket by its name, if it is a data set version and says so."""
-        if not re.search(r"--v[1-9]\d*$", self.bucket):
+        if not VERSION.fullmatch(self.bucket):
             return {}
         try:
-            answer = self.client.call("head_bucket", Bucket=self.bucket)["ResponseMetadata"]
+            answer = self.client.call("head_bucket", Bucket=self.bucket)
         except ClientError as error:
             # A job may be allowed to read objects, and nothing else.
             if error.response["ResponseMetadata"].get("HTTPStatusCode") == HTTPStatus.FORBIDDEN:
                 return {}
             raise
-        identity = answer["HTTPHeaders"].get("x-strongroom-dataset-identity")
+        identity = identity_in(answer)
         return {self.bucket: identity} if identity else {}
 
     def address(self, key: str) -> str:

@@ -24,6 +24,7 @@ from strongroom.index.patterns import WILDCARD, Rules, start_of
 from strongroom.index.pins import changed_file, earlier_files, earlier_index, spread
 from strongroom.index.selection import is_pattern
 from strongroom.index.survey import Survey, names_held_out
+from strongroom.inputs.record import is_record
 from strongroom.names import Names
 from strongroom.part import Part, Ranges
 from strongroom.reads import Origin, Reads, run
@@ -313,7 +314,8 @@ class ObjectKind(Kind):
             return False
         # Some programs make empty objects that stand for folders.
         is_folder = not listed.size and (self._prefix + listed.name).endswith("/")
-        return not is_folder and not listed.name.endswith(SUFFIX)
+        is_own = listed.name.endswith(SUFFIX) or is_record(self._prefix + listed.name)
+        return not (is_folder or is_own)
 
     def earlier(self) -> Kind | None:
         return ObjectKind(self._prefix, data_only=False) if self._data_only else None

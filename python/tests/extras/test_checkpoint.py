@@ -96,7 +96,7 @@ def test_a_failed_save_leaves_the_earlier_checkpoint(
     # What the failed attempts left goes with the next save.
     dcp.save(state(3), storage_writer=Writer(path))
     assert same(load(path), state(3))
-    assert len({key.split("/")[2] for key in Client().keys(bucket)}) == 2
+    assert len({key.split("/")[2] for key in Client().keys(bucket)} - {".srinputs"}) == 2
 
 
 def test_of_two_savers_in_one_place_one_fails(bucket: str) -> None:
@@ -163,9 +163,9 @@ def test_locked_versions_stay_behind_delete_markers(bucket: str) -> None:
         place = f"s3://{bucket}/run/step-{step}"
         dcp.save(state(number), storage_writer=Writer(place, keep=1))
         assert latest(f"s3://{bucket}/run") == place
-        assert len(list(Client().keys(bucket))) == 2
+        assert len(list(Client().keys(bucket))) == 3
     assert same(load(place), state(3))
-    assert len(s3.list_object_versions(Bucket=bucket)["Versions"]) == 8
+    assert len(s3.list_object_versions(Bucket=bucket)["Versions"]) == 12
 
 
 @pytest.mark.parametrize("bucket", ["http"], indirect=True)
@@ -183,7 +183,7 @@ def test_a_refused_delete_is_a_warning_and_is_made_up_for(
     save(1)
     with pytest.warns(UserWarning, match="step-2 is saved, but older data .*AccessDenied"):
         save(2)
-    assert len(list(Client().keys(bucket, "run/step-1/"))) == (2 if protected == "*" else 1)
+    assert len(list(Client().keys(bucket, "run/step-1/"))) == (3 if protected == "*" else 1)
     Client().s3.delete_bucket_policy(Bucket=bucket)
     monkeypatch.setattr(checkpoint, "ABANDONED", timedelta(seconds=-5))
     save(3)
@@ -217,7 +217,7 @@ def test_a_whole_bucket_can_be_the_place(bucket: str) -> None:
         with pytest.warns(UserWarning, match="keep=1 deletes no checkpoint"):
             dcp.save(state(step), storage_writer=Writer(f"s3://{bucket}", keep=1))
     assert same(load(f"s3://{bucket}"), state(2))
-    assert len(list(Client().keys(bucket))) == 4
+    assert len(list(Client().keys(bucket))) == 6
 
 
 def folders(bucket: str) -> set[str]:

@@ -122,6 +122,8 @@ def test_a_flipped_byte_anywhere_fails_the_load(
     dcp.save({"weights": torch.arange(200.0), "step": 1}, storage_writer=Writer(f"{RUN}/step-1"))
     part = load_only(torch.zeros(200), [((5,), (1,))])
     assert load("step-1", weights=part, step=None)["weights"].sum() == 5
+    # A load does not need the record of inputs.
+    del store.objects["bucket/run/step-1/.srinputs"]
     for path, content in below(store, "step-1").items():
         for at in range(0, len(content), 97):
             store.objects[path] = content[:at] + bytes([content[at] ^ 1]) + content[at + 1 :]
@@ -149,8 +151,8 @@ def test_a_tensor_is_fetched_once_for_all_its_shards(store: Store) -> None:
     rows = load_only(torch.zeros(4, 2), [((row, 0), (1, 2)) for row in range(4)])
     store.items.clear()
     assert torch.equal(load("step-1", weights=rows)["weights"], WEIGHTS)
-    # One for `.metadata`, one for the tensor.
-    assert store.items == [1, 1]
+    # One for `.metadata`, one for the tensor, one for `.srinputs`.
+    assert store.items == [1, 1, 1]
 
 
 def test_a_writer_that_is_used_twice_is_atomic(

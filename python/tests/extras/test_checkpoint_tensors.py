@@ -131,7 +131,7 @@ def test_threads_share_the_tensors(store: Store) -> None:
         found = {name: torch.zeros(SHAPE) for name in state}
         dcp.load(found, storage_reader=Reader(PLACE))
         assert all(same(found[name], state[name]) for name in state)
-    assert len(below(store, "step-1")) == 1 + len(state)
+    assert len(below(store, "step-1")) == 2 + len(state)
 
 
 @pytest.mark.parametrize("by", ["planner", "value"])

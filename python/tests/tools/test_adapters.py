@@ -14,8 +14,10 @@ import tokenizers
 import torch
 import transformers
 from fake import Store
+from inputs import A, B, forget_inputs, noted, put_versions, record, saved
 from peft import get_peft_model_state_dict
 
+from strongroom import note_input
 from strongroom.huggingface import Trainer, from_pretrained, save_pretrained, scratch
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -176,3 +178,18 @@ def test_a_wrong_class_and_a_lost_base_are_refused(store: Store) -> None:
     store.objects = {key: it for key, it in store.objects.items() if "/base/" not in key}
     with pytest.raises(FileNotFoundError, match=f"{BASE} has no complete model"):
         from_pretrained(Auto, ADAPTER)
+
+
+def test_an_adapter_names_the_inputs_of_its_base(store: Store, tmp_path: Path) -> None:
+    put_versions(store)
+    note_input("a--v1")
+    new_base().save_pretrained(tmp_path)
+    forget_inputs()
+    note_input("b--v1")
+    save_pretrained(adapt(from_pretrained(Auto, BASE), 50), ADAPTER)
+    assert saved(store, "runs/adapter") == record(A, B)
+    forget_inputs()
+    from_pretrained(Auto, ADAPTER)
+    assert noted() == record(A, B)
+    from_pretrained(peft.PeftModel, Auto.from_pretrained(tmp_path), ADAPTER)
+    assert noted() == record(A, B, unversioned=True), "this base is from elsewhere"

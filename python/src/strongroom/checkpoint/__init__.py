@@ -2,6 +2,7 @@
 
     s3://BUCKET/RUN/step-100/.metadata                 makes the checkpoint visible; written last
     s3://BUCKET/RUN/step-100/ATTEMPT/__RANK_N.distcp   its data
+    s3://BUCKET/RUN/step-100/.srinputs                 the versions that the run has read
 
 `ATTEMPT` is a random name that each rank draws for each save. So a save that fails or is repeated
 never touches the data of a checkpoint that is already there.

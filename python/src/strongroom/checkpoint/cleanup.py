@@ -19,10 +19,11 @@ from datetime import datetime
 from botocore.exceptions import BotoCoreError, ClientError
 
 from strongroom.checkpoint import catalog, lineage, retention
-from strongroom.checkpoint.location import METADATA, Location
+from strongroom.checkpoint.location import METADATA, MODEL_MANIFEST, Location
 from strongroom.checkpoint.metadata_file import Files, Origin, Stamp
 from strongroom.checkpoint.retention import Checkpoint, Stored, attempt
 from strongroom.client import Client
+from strongroom.inputs.record import NAME
 from strongroom.outage import status
 
 KEYS_OF_A_REQUEST = 1000
@@ -138,11 +139,16 @@ class _Sweep:
             with _warning(self._saved):
                 if _withdraw(self._client, each, listed.get(each.place / METADATA)):
                     attempts.update(attempt(each.place / name) for name in self._named.pop(each))
-        return {
+        data = {
             file
             for file, stored in retention.data_files(self._places, listed).items()
             if attempt(file) in attempts or stored.uploaded < long_ago
         }
+        emptied = {attempt(file).parent for file in data} | {each.parent for each in attempts}
+        emptied -= {each.place for each in self._named} | self._unreadable
+        # A model that was saved into the same folder has the same record.
+        records = (place / NAME for place in emptied if place / MODEL_MANIFEST not in listed)
+        return data | listed.keys() & set(records)
 
     def unnamed(self, files: Collection[Location]) -> list[Location]:
         """Those of the files that no checkpoint can need."""

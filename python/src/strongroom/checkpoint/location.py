@@ -7,6 +7,8 @@ import re
 from typing import NamedTuple
 
 METADATA = ".metadata"
+MODEL_MANIFEST = ".strongroom/manifest.json"
+"""Of a folder that `strongroom.huggingface` has saved."""
 ATTEMPT = re.compile(r"[0-9a-f-]{36}")
 DATA = re.compile(rf"{ATTEMPT.pattern}/__\d+_\d+\.distcp")
 """A file that `Writer` makes, relative to its checkpoint."""

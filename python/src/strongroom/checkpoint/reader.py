@@ -19,6 +19,7 @@ from strongroom.checkpoint import lineage, ranges, rank_values, tensors
 from strongroom.checkpoint.ranges import Limits, Range
 from strongroom.checkpoint.streams import OneRange, Store
 from strongroom.client import Client
+from strongroom.inputs.stored import note_loaded
 
 
 class Reader(FileSystemReader):
@@ -97,6 +98,7 @@ class Reader(FileSystemReader):
             self.fs = store
         if origin := store.origins.get(self.path):
             lineage.this_process().loaded(self.path, origin)
+        note_loaded(self.client, self.path)
         done = Future()
         done.set_result(None)
         return done

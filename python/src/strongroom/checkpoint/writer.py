@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import copy
 import dataclasses
+import functools
 import os
 import threading
 import uuid
@@ -37,6 +38,9 @@ from strongroom.checkpoint.location import Location, locate
 from strongroom.checkpoint.streams import Memory, Store, Uploads
 from strongroom.client import Client
 from strongroom.errors import DamagedCheckpointError
+from strongroom.inputs import process as inputs
+from strongroom.inputs.record import Record
+from strongroom.inputs.stored import replacing
 
 
 class Writer(FileSystemWriter):
@@ -150,6 +154,7 @@ class Writer(FileSystemWriter):
             # Results are all that PyTorch sends to the coordinator once the writer sees the values.
             summary = copies.summarize(state, is_coordinator=self._running.save is not None)
             results.append(WriteResult(MetadataIndex(""), 0, summary))
+        results.append(WriteResult(MetadataIndex(""), 0, inputs.current() | self._running.sent))
         done = Future()
         done.set_result(results)
         return done
@@ -160,7 +165,8 @@ class Writer(FileSystemWriter):
         differing = copies.compare(save.place, summaries, metadata.state_dict_metadata)
         values = [each.values for each in summaries]
         of_ranks = rank_values.save(self.client, save.place, metadata, differing, values)
-        results = [[each for each in of_rank if not _is_summary(each)] for of_rank in results]
+        record = _record(results)
+        results = [list(filter(_is_stored, of_rank)) for of_rank in results]
         super(Writer, self._step(memory)).finish(metadata, results)
         for index in _items(metadata):
             if index not in metadata.storage_data:
@@ -173,7 +179,8 @@ class Writer(FileSystemWriter):
             for each in metadata.storage_data.values()
         )
         prepared = commit.prepare(self.client, save, files | of_ranks, memory.content)
-        self._publish(prepared.content)
+        with replacing(self.client, save.place, record):
+            self._publish(prepared.content)
         commit.conclude(self.client, prepared, self.keep, checkpoint.ABANDONED)
 
     def _publish(self, content: bytes) -> None:
@@ -200,17 +207,29 @@ class _Running(threading.local):
     save: commit.Save | None = None
     """Only the coordinator has it."""
 
-    def __init__(self, sender: lineage.Process | None = None) -> None:
+    def __init__(self, sender: lineage.Process | None = None, sent: Record | None = None) -> None:
         self.sender = sender
         """The process for which this one saves."""
+        self.sent = sent or Record()
+        """What that process had read."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         """`async_save` can send the writer to another process."""
-        return _Running, (self.sender or lineage.this_process(),)
+        return _Running, (self.sender or lineage.this_process(), self.sent | inputs.current())
 
     def __deepcopy__(self, memo: object) -> _Running:
         """A copy within the process must see its later loads."""
-        return _Running(self.sender)
+        return _Running(self.sender, self.sent)
+
+
+def _is_stored(result: WriteResult) -> bool:
+    return not isinstance(result.storage_data, (copies.Summary, Record))
+
+
+def _record(results: list[list[WriteResult]]) -> Record:
+    """What all ranks have read."""
+    sent = (each.storage_data for of_rank in results for each in of_rank)
+    return functools.reduce(Record.__or__, (it for it in sent if isinstance(it, Record)), Record())
 
 
 def _is_summary(result: WriteResult) -> bool:

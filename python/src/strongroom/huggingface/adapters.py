@@ -29,14 +29,19 @@ class StoredAdapter(NamedTuple):
 
 
 def stored_base(model_class: Any, folder: Path) -> str | None:
-    """The address of the base model, if the class would look for one to load this folder."""
+    """The base model, if it is in the store."""
+    base = named_base(model_class, folder)
+    return base if base and ADDRESS.match(base) else None
+
+
+def named_base(model_class: Any, folder: Path) -> str | None:
+    """The name of the base model, if the class would look for one to load this folder."""
     if not (folder / CONFIG).exists():
         return None
     # Transformers prefers a whole model beside the adapter.
     if not hasattr(model_class, "_target_peft_class") and (folder / "config.json").exists():
         return None
-    base = str(json.loads((folder / CONFIG).read_text()).get("base_model_name_or_path"))
-    return base if ADDRESS.match(base) else None
+    return str(json.loads((folder / CONFIG).read_text()).get("base_model_name_or_path"))
 
 
 def load_with_base(

@@ -11,6 +11,8 @@ those names stay hidden, or keep pointing at copies, in all later manifests.
 
 Other programs ignore the manifest. For them, the files in `OPENED_FIRST` are removed first and
 written last, so that they cannot open a half-written model. This module needs no PyTorch.
+
+The record of inputs lies beside the files. It is not in the manifest, and is never downloaded.
 """
 
 from __future__ import annotations
@@ -20,7 +22,9 @@ import logging
 import re
 import uuid
 from collections.abc import Callable, Collection, Iterable
-from pathlib import Path
+from contextlib import ExitStack
+from functools import reduce
+from pathlib import Path, PurePosixPath
 from typing import Any, Protocol, TypeAlias, TypeVar
 
 from botocore.exceptions import ClientError
@@ -28,10 +32,14 @@ from botocore.exceptions import ClientError
 from strongroom.batch import Item
 from strongroom.checkpoint import REQUEST_BYTES, REQUESTS
 from strongroom.checkpoint.cleanup import delete
-from strongroom.checkpoint.location import Location
+from strongroom.checkpoint.location import METADATA, MODEL_MANIFEST, Location
 from strongroom.client import Client
 from strongroom.crc import crc32
 from strongroom.errors import DamagedCheckpointError
+from strongroom.huggingface import selection
+from strongroom.inputs import process
+from strongroom.inputs import stored as records
+from strongroom.inputs.record import NAME, UNVERSIONED, Record, is_record
 from strongroom.outage import status
 from strongroom.upload import upload_file
 
@@ -39,7 +47,7 @@ T = TypeVar("T")
 Files: TypeAlias = dict[str, Any]
 """By name: `[object, CRC-32]`, or `None` for a name that does not count."""
 
-MANIFEST = ".strongroom/manifest.json"
+MANIFEST = MODEL_MANIFEST
 OWN = ".strongroom/"
 CHECKPOINT = re.compile(r"checkpoint-(\d+)/")
 OPENED_FIRST = {"config.json", "adapter_config.json", "model_index.json", "trainer_state.json"}
@@ -84,7 +92,8 @@ class StoredFolder:
         if self._tag:
             [content] = client.get(place.bucket, [self._item(MANIFEST)])
             self._manifest = json.loads(content)["files"]
-        plain: Files = {name: [name, None] for name in self._listed if OWN not in name}
+        names = (name for name in self._listed if not (OWN in name or is_record(name)))
+        plain: Files = {name: [name, None] for name in names}
         self.files = {name: it for name, it in (plain | self._manifest).items() if it}
         self.lacking = [name for name, it in self.files.items() if it[0] not in self._listed]
         self.contested = {name for name, it in self._manifest.items() if not it or it[0] != name}
@@ -130,6 +139,24 @@ class StoredFolder:
         is_checkpoint = "trainer_state.json" in names and CHECKPOINT.match(f"{self.place.name}/")
         lost = self.lacking if is_checkpoint else []
         return {*names, *lost, *(it[0] for it in weights if it and it.group(1, 3) in models)}
+
+    def note_loaded(self, subfolder: str = "") -> None:
+        """The run loads this folder. A subfolder may have a record of its own."""
+        for name in (str(PurePosixPath(subfolder, NAME)), NAME):
+            if name in self._listed:
+                records.note_loaded(self._client, (self.place / name).parent)
+                return
+        if not records.VERSION.fullmatch(self.place.bucket):
+            process.note(UNVERSIONED)
+
+    def kept_inputs(self, names: Collection[str]) -> Record:
+        """What the record still has to say once these names are saved. Only a save that replaces
+        all weights begins a new record.
+        """
+        has_weights = any(map(_is_weights, self.files.keys() - self.outdated_by(names)))
+        if not has_weights and any(map(_is_weights, names)):
+            return Record()
+        return records.read(self._client, self.place) or (UNVERSIONED if has_weights else Record())
 
     def begin(self, names: Collection[str], copies: Files) -> None:
         hidden = self.outdated_by(names) - copies.keys()
@@ -213,6 +240,23 @@ def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
         return {name: it for part in parts for name, it in part.items()}
 
     copies = upload(owners, f"{OWN}{uuid.uuid4().hex}/") if ranks.first(replaces) else {}
-    ranks.first(lambda: folder.begin(owners, copies))
+    inputs = reduce(Record.__or__, ranks.each(process.current))
+    recording = ExitStack()
+
+    def begin() -> None:
+        record = inputs | process.of_all_ranks() | folder.kept_inputs(owners)
+        recording.enter_context(records.replacing(client, place, record))
+        folder.begin(owners, copies)
+
+    def finish() -> None:
+        folder.finish(files)
+        recording.close()
+
+    ranks.first(begin)
     files = upload(owners.keys() - OPENED_FIRST) | upload(sorted(owners.keys() & OPENED_FIRST))
-    ranks.first(lambda: folder.finish(files))
+    ranks.first(finish)
+
+
+def _is_weights(name: str) -> bool:
+    is_model = selection.WEIGHTS.fullmatch(name) and not selection.TRAINING.fullmatch(name)
+    return bool(is_model) or name == METADATA

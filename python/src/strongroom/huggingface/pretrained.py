@@ -14,6 +14,8 @@ from strongroom.huggingface import adapters
 from strongroom.huggingface.folder import Alone, StoredFolder, save
 from strongroom.huggingface.scratch import scratch_folder, shared_folder
 from strongroom.huggingface.selection import is_model, needed
+from strongroom.inputs import process
+from strongroom.inputs.told import note_local_model
 
 
 def save_pretrained(model: Any, address: str, **options: Any) -> None:
@@ -22,6 +24,7 @@ def save_pretrained(model: Any, address: str, **options: Any) -> None:
     As in Transformers, only rank 0 of a process group saves, and no other rank waits for it.
     """
     place, ranks = locate(address), sys.modules.get("torch.distributed")
+    process.share()
     with scratch_folder() as local:
         model.save_pretrained(str(local), **options)
         if not (ranks and ranks.is_available() and ranks.is_initialized() and ranks.get_rank()):
@@ -42,6 +45,7 @@ def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
         if arguments[0] is not address:
             # `PeftModel` takes its base model first.
             if (folder / adapters.CONFIG).exists():
+                _note_other_base(getattr(arguments[0], "name_or_path", None))
                 adapters.fit_embeddings(arguments[0], folder)
                 adapters.note_adapter(arguments[0], place, folder)
         elif is_model(model_class) and (base := adapters.stored_base(model_class, folder)):
@@ -55,12 +59,20 @@ def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
                 return loaded
 
             return adapters.load_with_base(model_class, folder, load_base, options)
+        elif is_model(model_class):
+            _note_other_base(adapters.named_base(model_class, folder))
         return _load(model_class, address, local, arguments, options)
 
 
 def download_model(address: str, local: Path) -> None:
     folder = _stored(address)
     folder.download(local, folder.files.keys() - {"optimizer.pt"})
+
+
+def _note_other_base(name: str | None) -> None:
+    """The base model of an adapter may come from a hub, a local folder or a mount."""
+    if name and not adapters.ADDRESS.match(name):
+        note_local_model(name)
 
 
 def _stored(address: str) -> StoredFolder:
@@ -74,6 +86,7 @@ def _downloaded(
     model_class: Any, address: str, options: dict[str, Any]
 ) -> AbstractContextManager[Path]:
     folder = _stored(address)
+    folder.note_loaded(options.get("subfolder") or "")
     names = sorted(needed(model_class, folder.files, options))
     return shared_folder(folder.identity(names), lambda local: folder.download(local, names))
 

@@ -34,6 +34,9 @@ from strongroom.huggingface.pretrained import download_model
 from strongroom.huggingface.run_folder import STATE, RunFolder, is_complete
 from strongroom.huggingface.scratch import scratch_folder
 from strongroom.huggingface.with_trl import WithTrl
+from strongroom.inputs import process
+from strongroom.inputs.record import NAME, encode
+from strongroom.inputs.told import note_local_model
 from strongroom.torch import DataLoader, MapDataset, StreamingDataset
 
 T = TypeVar("T")
@@ -115,7 +118,11 @@ class Trainer(WithTrl):
                 if any(kind.__name__ == "BEMACallback" for kind in type(callback).__mro__):
                     end = partial(self._write_notes, callback.on_train_end)
                     stack.enter_context(_replaced(callback, "on_train_end", end))
-            return super().train(folder, None, ignore_keys_for_eval, **options)
+            result = super().train(folder, None, ignore_keys_for_eval, **options)
+            # Rank 0 may save the model alone.
+            for record in set(self._ranks.each(process.current)):
+                process.note(record)
+            return result
 
     def log(self, *more: Any, **options: Any) -> None:
         self._redirect_logs()
@@ -147,6 +154,9 @@ class Trainer(WithTrl):
         address = str(output_dir or self.args.output_dir)
         if not address.startswith(("s3:", "strongroom:")):
             super().save_model(output_dir, _internal_call)
+            # A checkpoint gets its record when it is stored.
+            if self.args.should_save and not self._local_run:
+                Path(address, NAME).write_bytes(encode(process.of_all_ranks()))
             return
         place = locate(address)
         with scratch_folder() as local:
@@ -204,6 +214,8 @@ class Trainer(WithTrl):
         start = folder = str(wanted) if wanted else None
         if start and "://" in start:
             folder = self._on_each_node(partial(self._download, locate(start)))
+        elif start:
+            note_local_model(start)
         state = json.loads(Path(folder, STATE).read_text()) if folder else {}
         step, record = state.get("global_step", 0), state.get("stateful_callbacks", {}).get(KEY, {})
         self._ranks.first(lambda: run.begin(start, step, record))
@@ -220,6 +232,7 @@ class Trainer(WithTrl):
         if STATE not in folder.files:
             raise FileNotFoundError(f"{place} is no complete checkpoint")
         folder.download(local, folder.files)
+        folder.note_loaded()
         # `Trainer` would report that it ignores a best checkpoint that is no local folder.
         state = json.loads((local / STATE).read_text())
         record = state.setdefault("stateful_callbacks", {}).setdefault(KEY, {})

@@ -12,6 +12,7 @@ import torch.utils.data
 from torch.utils.data import default_collate, default_convert
 
 from strongroom.cursor import Loop
+from strongroom.inputs import process
 from strongroom.torch import with_accelerate, with_lightning
 from strongroom.torch.callers import call_of
 from strongroom.torch.collation import collate
@@ -83,6 +84,7 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
     def __iter__(self) -> Any:
         # A generator begins at its first batch. Lightning calls `iter` before it names the epoch.
         loop = self.dataset.begin(self.num_workers)
+        process.share()
         batches = self._start(loop)
         with self._accelerated() as deliver:
             while True:

@@ -7,6 +7,7 @@ from typing import Any, Generic, TypeVar
 
 import torch.utils.data
 
+from strongroom.inputs import process
 from strongroom.mixture import Mixture
 from strongroom.samples import Samples
 from strongroom.torch.callers import call_of
@@ -29,6 +30,7 @@ class MapDataset(torch.utils.data.Dataset[T], Generic[T]):
         self.transform = transform or as_it_is
 
     def __len__(self) -> int:
+        process.share()
         if call := call_of("transformers", "set_initial_training_values"):
             from strongroom.torch import with_trainer
 

@@ -24,6 +24,7 @@ from strongroom import course
 from strongroom.cursor import Cursor, Loop, Place, check_share
 from strongroom.epoch import Plan
 from strongroom.errors import ChangedDataError
+from strongroom.inputs import process
 from strongroom.share import Share
 from strongroom.source import Ordering, Samples, in_order, poor_order_of, versions_of
 from strongroom.torch import with_accelerate, with_lightning
@@ -277,6 +278,7 @@ class StreamingDataset(torch.utils.data.IterableDataset[list[T]], Generic[T]):
         return len(self.share)
 
     def __iter__(self) -> Iterator[list[T]]:
+        process.share()
         if self._has_plan:
             return self._planned_batches()
         self._peers.look_for_replicas()
