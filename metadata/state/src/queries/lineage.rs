@@ -10,7 +10,7 @@ use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
     BUCKETS, COPIED_INPUTS, DERIVED, DatasetRow, ERASED_SPANS, Folders, HistoryRow, IDENTITIES,
-    SpanRow, TableKey, VERSION_HISTORY, VERSION_IDS, VERSION_PREFIXES,
+    SpanRow, TableKey, VERSION_HISTORY, VERSION_IDS, VERSION_PREFIXES, prefix_digest,
 };
 use messages::metadata::{Bucket, DatasetIdentity, DerivedVersion, Input, ObjectVersion};
 use std::collections::btree_map::Entry;
