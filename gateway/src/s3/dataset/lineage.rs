@@ -39,7 +39,7 @@ struct Shown {
 
 /// Without a number: the descendants of all versions that the bucket has or had.
 pub(crate) async fn get(call: &Call) -> S3Result<Response> {
-    let (inputs, above, below);
+    let (inputs, above, mut below);
     if call.request.parameter(PARAMETER)?.is_none_or(str::is_empty) {
         let permit = call
             .permit(Access::new(LIST_BUCKET_VERSIONS, Whole))
@@ -56,6 +56,8 @@ pub(crate) async fn get(call: &Call) -> S3Result<Response> {
         above = names.relatives(Relation::Ancestors).await?;
         below = names.relatives(Relation::Descendants).await?;
     }
+    // Identities are random, and would give no useful order.
+    below.versions.sort_by(|a, b| (a.distance, &a.version.name).cmp(&(b.distance, &b.version.name)));
     let lineage = Lineage {
         is_cut_short: above.is_cut_short || below.is_cut_short,
         ancestors: ancestors(&inputs, above.versions),

@@ -1,0 +1,1 @@
+ƒ¦bucket¦prefix¯train/âˆ .tar¥inputƒ¨identityÄ¦digestÄ £how¦stated

@@ -1,0 +1,1 @@
+ƒ¦bucket¥labelƒ¥level¬compartments’	­releasability‘Í¨relation¥Named‘Ä

@@ -1,0 +1,2 @@
+’ˆ¤card«# Corpus
+Ã¤¦source©an import¦parent‚¤nameªbucket--v2¨identityÙ 1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d¦inputs‘ƒ¨identityÄ¦digestÄ £how¦stated«declared_by§steward«unversionedÃªincompleteÃ¤saltÙ 00000000000000000000000000000000’Ä SÈş<kY­ù$L9ívlÍ(&Ÿ€Ÿcs¬–ş(Ö¹Ä ƒ"í¿&åæV²¥åRµµÅû0ÿ0bÙpÍÚµx
