@@ -248,13 +248,17 @@ fn describe(it: &RecordVersion) -> (String, String, String) {
             is_in_bucket,
             datasets,
         } => {
-            let own = is_in_bucket.then(|| "the bucket".to_owned());
-            let mut places: Vec<_> = own
-                .into_iter()
-                .chain(datasets.iter().take(3).map(ToString::to_string))
-                .collect();
-            places.extend((datasets.len() > 3).then(|| format!("{} more", datasets.len() - 3)));
-            places.extend(places.is_empty().then(|| "earlier states".to_owned()));
+            let mut places = Vec::new();
+            if *is_in_bucket {
+                places.push("the bucket".to_owned());
+            }
+            places.extend(datasets.iter().take(3).map(ToString::to_string));
+            if datasets.len() > 3 {
+                places.push(format!("{} more", datasets.len() - 3));
+            }
+            if places.is_empty() {
+                places.push("earlier states".to_owned());
+            }
             (
                 cli::output::display::date(*modified),
                 size(*length),

@@ -362,12 +362,9 @@ pub fn begin_command(after_ms: u64, targets: &[DestructionTarget]) -> String {
         .collect();
     let mut versions: Vec<_> = versions.into_iter().map(VersionId::to_string).collect();
     // Nobody knows which content a key alone has meant, so the operators have to choose.
-    versions.extend(
-        targets
-            .iter()
-            .any(|it| it.is_inexact() && !it.is_folder())
-            .then(|| "VERSION".to_owned()),
-    );
+    if targets.iter().any(|it| it.is_inexact() && !it.is_folder()) {
+        versions.push("VERSION".to_owned());
+    }
     if !versions.is_empty() {
         command += &format!(" --object-version {}", versions.join(","));
     }

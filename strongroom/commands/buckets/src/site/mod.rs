@@ -447,19 +447,19 @@ fn totals(report: &SitesReport) -> Vec<String> {
         report.erasures.len() + report.more_erasures,
         report.outstanding.len(),
     );
-    let follow = (waiting > 1 && !options.is_empty()).then(|| {
-        format!(
+    let mut lines = Vec::new();
+    if waiting > 1 && !options.is_empty() {
+        lines.push(format!(
             "{waiting} requests wait. To follow all: {}{options}",
             begin_command(86_400_000, &[])
-        )
-    });
-    follow
-        .into_iter()
-        .chain(
-            (outstanding > MAX_SHOWN_REQUESTS)
-                .then(|| format!("{outstanding} requests are outstanding; --json lists all")),
-        )
-        .collect()
+        ));
+    }
+    if outstanding > MAX_SHOWN_REQUESTS {
+        lines.push(format!(
+            "{outstanding} requests are outstanding; --json lists all"
+        ));
+    }
+    lines
 }
 
 /// Objects for scripts, or the text of a table that has rows.
