@@ -41,7 +41,7 @@ pub(super) fn read(file: &Path, ca: &Path) -> Result<EarlierOutput> {
 }
 
 fn parse(text: &str, ca: &CertificateDer<'_>) -> Result<EarlierOutput> {
-    let trails: Vec<VerifiedTrail> = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+    let trails: Vec<VerifiedTrail> = serde_json::from_str(text)
         .context("it is not the output of `strongroom audit verify --json`")?;
     // Any member may hold the trail of a former one.
     let is_broken_former =
