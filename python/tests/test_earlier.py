@@ -1,4 +1,4 @@
-"""Sources of release 0.5 keep their samples. That release has written the golden file."""
+"""Sources of earlier releases keep their samples. Those releases have written the golden files."""
 
 import base64
 import json
@@ -10,12 +10,15 @@ from typing import Any
 import pytest
 from fake import Store
 from test_patterns import keys_of, put
-from test_unchecked_index import WHOLE
+from test_unchecked_index import FINGERPRINT, WHOLE
 from test_unchecked_index import put as put_shards
 
 from strongroom import Lines, Objects, course
 
-GOLDEN = json.loads((Path(__file__).parent / "golden/sources-0fc6fb19.json").read_text())
+OF_0_2, OF_0_5 = (
+    json.loads((Path(__file__).parent / f"golden/sources-{commit}.json").read_text())
+    for commit in ("b05de697", "0fc6fb19")
+)
 
 
 @pytest.mark.parametrize("source", [Lines, Objects, partial(Objects, data_only=False)])
@@ -26,18 +29,26 @@ def test_only_a_saved_run_reads_a_pattern_that_no_shell_matches(store: Store, so
     given = source("corpus", "d**e/a.jsonl")
     with pytest.raises(ValueError, match="e/a.jsonl (matches no lines|names no folder or pattern)"):
         keys_of(given)
-    run: Any = course.restored(given, GOLDEN[type(given).__name__])
+    run: Any = course.restored(given, OF_0_5[type(given).__name__])
     assert keys_of(run) == keys[:2]
     assert keys_of(run.reopened().reopened()) == keys
 
 
-def test_a_pickle_finds_the_classes_of_a_shard_listing(store: Store) -> None:
+@pytest.mark.parametrize("golden", [OF_0_2, OF_0_5], ids=["0.2", "0.5"])
+def test_a_pickle_finds_the_classes_of_a_shard_listing(store: Store, golden: Any) -> None:
     put_shards(store, "whole-gnu", "whole-pax")
-    assert pickle.loads(base64.b64decode(GOLDEN["pickled shards"]))[:] == WHOLE
+    shards = pickle.loads(base64.b64decode(golden["pickled shards"]))
+    assert (shards[:], shards.fingerprint) == (WHOLE, FINGERPRINT)
+
+
+def test_objects_that_release_0_2_has_pickled_keep_their_keys(store: Store) -> None:
+    keys = ["d/.a.jsonl", "d/^.jsonl", "d/a.jsonl", "d/c.jsonl"]
+    put(store, keys)
+    assert keys_of(pickle.loads(base64.b64decode(OF_0_2["pickled objects"]))) == keys
 
 
 def test_a_pickled_part_keeps_the_pattern_of_release_0_4(store: Store) -> None:
     """Method: a part of `d/[^a].jsonl`, pickled after it had loaded a state of release 0.4."""
     put(store, ["d/^.jsonl", "d/a.jsonl", "d/b.jsonl"])
-    part = pickle.loads(base64.b64decode(GOLDEN["pickled part"]))
+    part = pickle.loads(base64.b64decode(OF_0_5["pickled part"]))
     assert keys_of(part) == keys_of(part.reopened()) == ["d/a.jsonl"]

@@ -102,6 +102,7 @@ class Client:
 
     _connections = 1
     """For a client that an earlier release has pickled."""
+    _job: str | None = None
     _is_default = False
     _expects_store = False
 
