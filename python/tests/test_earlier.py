@@ -15,9 +15,9 @@ from test_unchecked_index import put as put_shards
 
 from strongroom import Lines, Objects, course
 
-OF_0_2, OF_0_5 = (
+OF_0_2, OF_0_4, OF_0_5 = (
     json.loads((Path(__file__).parent / f"golden/sources-{commit}.json").read_text())
-    for commit in ("b05de697", "0fc6fb19")
+    for commit in ("b05de697", "a71108ab", "0fc6fb19")
 )
 
 
@@ -52,3 +52,18 @@ def test_a_pickled_part_keeps_the_pattern_of_release_0_4(store: Store) -> None:
     put(store, ["d/^.jsonl", "d/a.jsonl", "d/b.jsonl"])
     part = pickle.loads(base64.b64decode(OF_0_5["pickled part"]))
     assert keys_of(part) == keys_of(part.reopened()) == ["d/a.jsonl"]
+
+
+@pytest.mark.parametrize("source", [Lines, Objects])
+@pytest.mark.parametrize("by_file", [True, False])
+def test_a_split_resumes_although_its_pattern_now_selects_one_sample(
+    store: Store, source: Any, by_file: bool
+) -> None:
+    """Release 0.4 took `[^a]` for `^` or `a`."""
+    put(store, ["d/^.jsonl", "d/a.jsonl"])
+    training, held = source("corpus", "d/[^a].jsonl").split(0.5, by_file=by_file)
+    for part in (training, held):
+        with pytest.raises(ValueError, match="each part needs at least one"):
+            keys_of(part)
+    assert keys_of(course.restored(training, OF_0_4[source.__name__])) == ["d/a.jsonl"]
+    assert keys_of(held) == ["d/^.jsonl"]

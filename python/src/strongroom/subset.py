@@ -15,7 +15,7 @@ from strongroom.earlier.split_files import SplitFiles
 from strongroom.earlier.states import with_files
 from strongroom.errors import ChangedDataError
 from strongroom.guard import Guard
-from strongroom.part import Part, Ranges
+from strongroom.part import Part, Ranges, whole
 from strongroom.reads import Reads
 from strongroom.sides import (
     Remaining,
@@ -85,6 +85,7 @@ def split(source: Source[S], rule: Rule) -> tuple[Subset[S], Subset[S]]:
         )
         # An earlier release may have found samples for both. Only its state lets them be read.
         parts, refusal = _filled_parts(source, rule._replace(by_file=False)), refusal or too_few
+        parts = parts or _parts_for_a_state(source, rule)
         if parts is None:
             raise ValueError(too_few)
     for part in parts:
@@ -95,6 +96,15 @@ def split(source: Source[S], rule: Rule) -> tuple[Subset[S], Subset[S]]:
 def _filled_parts(source: Source[S], rule: Rule) -> tuple[Subset[S], Subset[S]] | None:
     limit = len(source.within_files() if rule.by_file else source) if rule.is_count else 1
     return parts if 0 < rule.validation < limit and all(parts := rule.parts(source)) else None
+
+
+def _parts_for_a_state(source: Source[S], rule: Rule) -> tuple[Subset[S], Subset[S]] | None:
+    """Placeholders, if the source had enough samples by the patterns of release 0.4."""
+    earlier, rule = source._as_earlier(), rule._replace(by_file=False)
+    if earlier is None or _filled_parts(earlier, rule) is None:
+        return None
+    part = whole(len(source))
+    return Subset(source, source, rule, part, False), Subset(source, source, rule, part, True)
 
 
 def _refusal(source: Source[Any], rule: Rule) -> str | None:
