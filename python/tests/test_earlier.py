@@ -67,3 +67,35 @@ def test_a_split_resumes_although_its_pattern_now_selects_one_sample(
             keys_of(part)
     assert keys_of(course.restored(training, OF_0_4[source.__name__])) == ["d/a.jsonl"]
     assert keys_of(held) == ["d/^.jsonl"]
+
+
+@pytest.mark.parametrize("source", [Lines, Objects])
+@pytest.mark.parametrize("pattern", ["d/{0..9}*.jsonl", "d/**.jsonl"])
+@pytest.mark.parametrize("before_resume", [[], ["d/1.jsonl"]])
+def test_a_saved_run_takes_files_by_a_pattern_that_a_new_run_may_not_use(
+    store: Store, source: Any, pattern: str, before_resume: list[str]
+) -> None:
+    """Method: the run has read `d/0.jsonl`, and its record has no refusal, as in release 0.5."""
+    keys = ["d/0.jsonl", *before_resume]
+    put(store, [*keys, "d/e/0.jsonl"])
+    given = source("corpus", pattern)
+    with pytest.raises(ValueError, match="matches no file with|would leave out"):
+        keys_of(given)
+    run: Any = course.restored(given, course.record_of(source("corpus", keys[:1])))
+    assert keys_of(run) == keys[:1]
+    for key in ("d/2.jsonl", "d/3.jsonl"):
+        put(store, [key])
+        keys.append(key)
+        run = run.reopened()
+        assert keys_of(run) == keys
+
+
+@pytest.mark.parametrize("source", [Lines, Objects])
+def test_a_saved_run_takes_no_validation_files_that_came_later(store: Store, source: Any) -> None:
+    put(store, ["d/train.jsonl"])
+    record = course.record_of(source("corpus", "d/*.jsonl"))
+    put(store, ["d/val.jsonl"])
+    run: Any = course.restored(source("corpus", "d/*.jsonl"), record)
+    assert keys_of(run) == ["d/train.jsonl"]
+    with pytest.raises(ValueError, match="read together"):
+        run.reopened()

@@ -47,6 +47,11 @@ class Guard:
         self._stage.memory[0] = RESUMED if compares else RESUMED_UNCOMPARED
 
 
+def has_refusal(guard: Guard | None) -> bool:
+    """Whether a new run would be refused. No state excuses a stale index for further files."""
+    return bool(guard and guard.refusal and not isinstance(guard.refusal, StaleIndexError))
+
+
 def after_reopening(old: Guard | None, new: Guard | None, *, had_reason: bool) -> Guard | None:
     """The guard of a run that takes further files. No state covers those, so they are refused at
     once, unless the run's own files have a reason against them, too.

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from strongroom.client import Client
 from strongroom.earlier.patterns import RULES_OF_0_4, RULES_OF_0_5
 from strongroom.errors import ErasedError
-from strongroom.guard import Guard, after_reopening
+from strongroom.guard import Guard, after_reopening, has_refusal
 from strongroom.index import opening
 from strongroom.index.build import of_entries
 from strongroom.index.kind import SUFFIX, Entry, Folder, Identity, Kind, Listed
@@ -171,7 +171,9 @@ class Objects(Source[Object]):
         if other is not None and self._is_earlier:
             other._guard = None
         elif other is not None:
-            had_reason = bool(other._guard and other._guard.refusal) and self._has_both_splits()
+            had_reason = has_refusal(other._guard) and (
+                self._has_both_splits() or (self._was_refused and not other._has_both_splits())
+            )
             other._guard = after_reopening(self._guard, other._guard, had_reason=had_reason)
         return other
 
@@ -233,6 +235,7 @@ class Objects(Source[Object]):
         for cached in ("keys", "fingerprint"):
             vars(other).pop(cached, None)
         other._index, other._guard = index, None
+        other._was_refused |= has_refusal(self._guard)
         if index is None:
             other.keys = Names(keys)
         return other

@@ -64,6 +64,8 @@ class Source(ABC, Generic[S]):
     """Whether its order depends on `Ordering.batch_size` and `Ordering.readers`."""
     _is_earlier = False
     """Its patterns select as release 0.4 did, for a run that has begun with it."""
+    _was_refused = False
+    """A state has let its run go on where a new run was refused."""
     _splits: Sequence[SplitFiles] = ()
     """The state of another data set can change the files of these splits in it."""
 

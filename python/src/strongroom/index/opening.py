@@ -193,11 +193,7 @@ def guarded_index(kind: Kind, folder: Folder, stored: Stored, use_stored: bool) 
     if index is None:
         shards = indexed(kind, folder, found.values(), is_kept=False)
         index = Index(kind, folder, *in_memory(kind, folder, shards))
-    refusal = (
-        stored.stale
-        or survey_of(index).refusal(folder, absent=index.head.facts.get("absent", ""))
-        or passed_over(kind, folder, found)
-    )
+    refusal = stored.stale or refusal_by_names(index) or passed_over(kind, folder, found)
     index.use_stored, index.guard = use_stored, guard_of(kind, folder, refusal, stored.comparison)
     return index
 
@@ -210,6 +206,11 @@ def guard_of(
     error = ValueError(refusal) if isinstance(refusal, str) and refusal else refusal or None
     assert not isinstance(error, str)
     return Guard(f"{kind.name} {folder.address('')}", error, comparison)
+
+
+def refusal_by_names(index: Index) -> str:
+    """What the names of its own files say against them."""
+    return survey_of(index).refusal(index.folder, absent=index.head.facts.get("absent", ""))
 
 
 def survey_of(index: Index) -> Survey:

@@ -6,9 +6,14 @@ import copy
 from collections.abc import Iterable, Iterator
 from typing import Any, TypeVar
 
-from strongroom.guard import Guard, after_reopening
+from strongroom.guard import Guard, after_reopening, has_refusal
 from strongroom.index.lookup import Index
-from strongroom.index.opening import index_by_earlier_rules, reopen_index, survey_of
+from strongroom.index.opening import (
+    index_by_earlier_rules,
+    refusal_by_names,
+    reopen_index,
+    survey_of,
+)
 from strongroom.index.patterns import start_of
 from strongroom.index.pins import added_units, earlier_index, marks_of
 from strongroom.index.removed import Removed
@@ -65,10 +70,12 @@ class IndexedSource(Source[S]):
         return found
 
     def _among(self, index: Index, shards: int, word: str, order: str) -> IndexedSource[S] | None:
-        found = earlier_index(index, shards, word)
-        if found is not None and found is not self._index:
+        if (found := earlier_index(index, shards, word)) is None:
+            return None
+        source = self._with_index(found)
+        source._was_refused |= has_refusal(index.guard)
+        if found is not self._index:
             found.guard = None
-        source = None if found is None else self._with_index(found)
         return source if source and short_digest(source._order_identity()) == order else None
 
     def _as_earlier(self) -> IndexedSource[S] | None:
@@ -82,8 +89,13 @@ class IndexedSource(Source[S]):
     def reopened(self) -> IndexedSource[S] | None:
         old, new = self._index, reopen_index(self._index)
         had_reason = self._is_earlier or bool(survey_of(old).refusal(old.folder))
+        if self._was_refused and not had_reason:
+            # The reason may be in the pattern or beside the files, but not in the added files.
+            had_reason = bool(refusal_by_names(old)) or not refusal_by_names(new)
         new.guard = after_reopening(old.guard, new.guard, had_reason=had_reason)
-        return self._with_index(new)
+        source = self._with_index(new)
+        source._was_refused |= has_refusal(old.guard)
+        return source
 
     def files(self) -> Iterator[tuple[str, int]]:
         """In a list, each key or pattern names a folder of its own, so that no other one counts."""
