@@ -198,16 +198,16 @@ service! {
 
         /// Creates a named key. `NamedKeyExists` if the name is or was in use.
         // The name may belong to a key at any label.
-        #[call(NotRepeatable, by: Metadata | Gateway | Operator, audit: Command, scope: all_labels())]
+        #[call(NotRepeatable, by: Metadata | Operator, audit: Command, scope: all_labels())]
         fn add_named_key(new: NewNamedKey) -> ();
         /// All named keys, in the order of their names.
-        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: then covered)]
+        #[call(ReadOnly, by: Metadata | Operator, audit: Routine, scope: then covered)]
         fn named_keys() -> Vec<NamedKeyInfo>;
         /// Enables, disables or removes a named key. `NoSuchNamedKey` if there is none with that name.
-        #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: known_named_key(name))]
+        #[call(Idempotent, by: Metadata | Operator, audit: Command, scope: known_named_key(name))]
         fn change_named_key(name: String, change: NamedKeyChange) -> ();
         /// What needs a named key, from `after` on.
-        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Read, scope: known_named_key(name))]
+        #[call(ReadOnly, by: Metadata | Operator, audit: Read, scope: known_named_key(name))]
         fn named_key_uses(name: String, after: Option<(BucketId, ObjectKey)>) -> NamedKeyUses;
 
         /// Changes groups or policies. The caller has checked the document.

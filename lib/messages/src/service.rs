@@ -5,7 +5,7 @@
 //!     /// What the service is for.
 //!     pub trait UsageService at "/usages/" in usage_calls {
 //!         /// What the call does.
-//!         #[call(Idempotent, by: Metadata | Gateway, audit: Command, scope: read(bucket))]
+//!         #[call(Idempotent, by: Metadata | Operator, audit: Command, scope: read(bucket))]
 //!         fn rotate_key(bucket: BucketId, from: u32) -> BucketKeyVersions;
 //!     }
 //! }

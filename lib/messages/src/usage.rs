@@ -299,14 +299,14 @@ service! {
         #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: then covered)]
         fn bucket_usages(name: Option<BucketName>) -> Vec<BucketUsage>;
         /// All tenants that have users, buckets or a quota. `only` saves work; the caller still picks from the answer.
-        #[call(ReadOnly, by: Metadata | Gateway | Operator, audit: Routine, scope: all_labels())]
+        #[call(ReadOnly, by: Metadata | Operator, audit: Routine, scope: all_labels())]
         fn tenant_usages(#[serde(default, skip_serializing_if = "Option::is_none")] only: Option<TenantId>) -> Vec<TenantUsage>;
         /// Changes a quota, and returns the result. Stored data is not affected.
-        #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: quota_holder(holder))]
+        #[call(Idempotent, by: Metadata | Operator, audit: Command, scope: quota_holder(holder))]
         fn set_quota(holder: QuotaHolder, change: QuotaChange) -> Quota;
         /// Replaces a bucket's key, if its present version is `from`, and returns the versions. The old key is
         /// destroyed when no stored data needs it any more.
-        #[call(Idempotent, by: Metadata | Gateway | Operator, audit: Command, scope: read(bucket))]
+        #[call(Idempotent, by: Metadata | Operator, audit: Command, scope: read(bucket))]
         fn rotate_key(bucket: BucketId, from: u32) -> BucketKeyVersions;
         /// Changes a weight or ceilings, and returns the result.
         #[call(Idempotent, by: Operator, audit: Command, scope: none)]

@@ -136,11 +136,12 @@ impl World {
         let looks_often = dice.below(4) == 0 && doomed.is_none();
         let look_again = if looks_often { 10 } else { 3600 };
         let of_storage = |from| fleet.way_of(from, Role::Storage, server);
+        let of_operator = fleet.way_of(End::Gateway(0), Role::Operator, NodeId::new(1));
         let upkeep = Planted::new(of_storage(End::Storage), plant, dice.split());
         let world = Arc::new(Self {
             upkeep: Arc::new(RemoteServices(upkeep)),
             operator: Arc::new(RemoteServices(of_storage(End::Gateway(0)))),
-            usages: Arc::new(RemoteServices(fleet.way(End::Gateway(0)))),
+            usages: Arc::new(RemoteServices(of_operator)),
             fleet,
             wires,
             faults,

@@ -17,7 +17,7 @@ use messages::metadata::{
 };
 use messages::metadata::{DatasetIdentity, Declaration, Input, Relation};
 use messages::resolution::{Purpose, ResolveStep};
-use messages::usage::{QuotaChange, QuotaCheck, QuotaHolder};
+use messages::usage::QuotaCheck;
 use messages::{AccountService, AdminService, LabelNames, MetadataService, UsageService};
 use rpc::AddressResolver;
 use std::fmt::Debug;
@@ -235,7 +235,6 @@ async fn all_about(
         how: Declaration::Copied,
     };
     let removal = remote.change_mirror(bucket, key.clone(), 1, MirrorChange::Remove);
-    let quota = remote.set_quota(QuotaHolder::Bucket(bucket), QuotaChange::default());
     vec![
         told(remote.lookup_version(lookup.clone(), None).await),
         told(
@@ -298,7 +297,6 @@ async fn all_about(
         told(remote.list_parts(parts).await),
         told(remote.list_uploads(uploads).await),
         told(remote.fits(fits).await),
-        told(quota.await),
         told(remote.copy_object(copy).await),
         told(remote.abort_upload(abort).await),
         told(remote.set_tags(set_tags).await),
@@ -373,7 +371,7 @@ fn above_its_label_a_gateway_is_told_nothing() {
         }
         refuses_what_is_over_all_labels(&bound, secret_key).await;
         assert_eq!(all.keys(None, None).await.unwrap().len(), 3);
-        assert_eq!(all.tenant_usages(None).await.unwrap().len(), 1);
+        assert_eq!(operator.tenant_usages(None).await.unwrap().len(), 1);
     });
 }
 
@@ -496,8 +494,5 @@ async fn refuses_what_is_over_all_labels(bound: &RemoteMetadata, taken: &str) {
     refused(bound.add_key(new(level(2), None)).await);
     refused(bound.add_key(new(level(1), Some(given))).await);
     refused(bound.remove_user("steward".into()).await);
-    refused(bound.tenant_usages(None).await);
     refused(bound.shares(10).await);
-    let tenant = QuotaHolder::Tenant(TENANT);
-    refused(bound.set_quota(tenant, QuotaChange::default()).await);
 }
