@@ -53,13 +53,14 @@ const METRICS: &[&str] = &[
     "strongroom_metadata_",
     "process_",
 ];
-/// How many commands run at once. Others wait.
+/// How many commands run at once. Others wait. One that its page has given up no longer counts: it may go on waiting
+/// for a server that has returned at another address.
 const MAX_RUNNING: usize = 4;
 
 /// Runs commands on one cluster.
 pub(super) struct Commands {
     cluster: Cluster,
-    running: Arc<Semaphore>,
+    running: Semaphore,
 }
 
 /// What a page asks for.
@@ -76,7 +77,7 @@ impl Commands {
     pub(super) fn new(cluster: &Cluster) -> Self {
         Self {
             cluster: cluster.by_file(cluster.file().to_owned()),
-            running: Arc::new(Semaphore::new(MAX_RUNNING)),
+            running: Semaphore::new(MAX_RUNNING),
         }
     }
 
@@ -88,9 +89,8 @@ impl Commands {
         let shows_servers = SHOW_SERVERS.iter().any(|it| request.run.starts_with(it));
         let mut cluster = self.cluster.by_file(self.cluster.file().to_owned());
         cluster.refreshes_names = shows_servers;
-        let turn = Arc::clone(&self.running).acquire_owned().await;
+        let _turn = self.running.acquire().await;
         let answer = on_own_thread(move || {
-            let _turn = turn;
             // Pages ask again and again, so notes would fill the terminal.
             captured(|_| (), || command(&cluster, &request))
         });

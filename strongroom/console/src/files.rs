@@ -36,6 +36,7 @@ const FILES: &[(&str, &str)] = files![
     "pages/traffic.js",
     "pages/version.js",
     "pages/work.js",
+    "pulse.js",
     "receipt.js",
     "resolution.js",
     "state.js",

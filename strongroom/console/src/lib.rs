@@ -3,6 +3,7 @@
 //! ```text
 //! browser --http, loopback--> guard --> files     what the pages consist of, in web/
 //!                                  |--> commands  the operators' pages: the reports of `strongroom status` and others
+//!                                  |--> pulse     whether the cluster answers now
 //!                                  `--> calls/    all that has names of objects: in bodies, so in no address
 //! ```
 //!
@@ -17,6 +18,7 @@ mod calls;
 mod commands;
 mod files;
 mod guard;
+mod pulse;
 
 use anyhow::{Context, Result, ensure};
 use axum::http::StatusCode;
@@ -100,6 +102,7 @@ fn router(guard: Arc<Guard>, cluster: &Cluster) -> Router {
     };
     router
         .merge(calls::router(cluster))
+        .merge(pulse::router(cluster))
         .route("/{*path}", get(files::file))
         .fallback(|| async { StatusCode::NOT_FOUND })
         .layer(middleware::from_fn_with_state(guard, guard::check))

@@ -1,6 +1,6 @@
 // Calls into the console's own process. Answers stay in this tab's memory, until its page changes.
 
-import { redraw } from './cluster.js'
+import { redraw, SILENT } from './cluster.js'
 
 let answers = new Map()
 let leaving = new AbortController()
@@ -29,13 +29,18 @@ export function once(key, work, every) {
   const answer = answers.get(id)
   if (!answer.due) return answer
   answer.due = false
+  answer.repeated?.abort()
+  const question = new AbortController()
+  if (every) answer.repeated = question
   const end = (value, error) => {
-    Object.assign(answer, { value, error: error?.message, status: error?.status })
+    if (every && answer.repeated !== question) return
+    const why = error && question.signal.aborted ? SILENT : error?.message
+    Object.assign(answer, { value, error: why, status: error?.status })
     clearTimeout(answer.timer)
     if (every) answer.timer = setTimeout(() => again(answer), 1000 * every)
     redraw()
   }
-  work(leaving.signal).then(end, (error) => end(undefined, error))
+  work(AbortSignal.any([leaving.signal, question.signal])).then(end, (error) => end(undefined, error))
   return answer
 }
 
@@ -51,3 +56,12 @@ export function forget() {
   leaving = new AbortController()
   answers = new Map()
 }
+
+// Repeated calls that hang would take all the connections of the browser.
+addEventListener('silent', () => {
+  for (const { repeated } of answers.values()) repeated?.abort()
+})
+
+addEventListener('back', () => {
+  for (const answer of answers.values()) if (answer.error || answer.repeated) again(answer)
+})

@@ -7,6 +7,8 @@ const WIDTH = 600
 const HEIGHT = 150
 /** Longer without an answer, and the line has a gap. */
 const GAP_MS = 60_000
+/** An older point is not the present value. */
+const CURRENT_MS = 25_000
 
 let pointed
 
@@ -44,7 +46,7 @@ export function chart({ title, points, lines, format, binary }) {
   const top = roundUp(Math.max(0, ...points.flatMap((point) => lines.map(([name]) => point[name] ?? 0))), binary)
   const x = (at) => ((at - first) / span) * WIDTH
   const y = (value) => HEIGHT - (value / top) * (HEIGHT - 4)
-  const shown = points.find(({ at }) => at === pointed) ?? points.at(-1)
+  const shown = points.find(({ at }) => at === pointed) ?? points.findLast(({ at }) => at > Date.now() - CURRENT_MS)
   const point = (event) => {
     const box = event.currentTarget.getBoundingClientRect()
     const at = first + ((event.clientX - box.left) / box.width) * span
@@ -98,7 +100,7 @@ export function chart({ title, points, lines, format, binary }) {
       'div',
       { class: 'times' },
       points.length > 1
-        ? [h('span', {}, time(first)), h('span', {}, time(shown.at))]
+        ? [h('span', {}, time(first)), h('span', {}, time((shown ?? points.at(-1)).at))]
         : h('span', {}, 'The first values appear after some seconds.'),
     ),
   )

@@ -37,6 +37,12 @@ export function latency(seconds) {
 
 export const date = (milliseconds) => new Date(milliseconds).toISOString().slice(0, 10)
 
+/** The time of day, with its date if that is not today's. */
+export function time(milliseconds) {
+  const at = new Date(milliseconds)
+  return at.toDateString() === new Date().toDateString() ? at.toLocaleTimeString() : at.toLocaleString()
+}
+
 /** How long ago, or how far ahead. */
 export function relative(milliseconds, now = Date.now()) {
   const seconds = (milliseconds - now) / 1000

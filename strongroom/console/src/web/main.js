@@ -12,6 +12,7 @@ import { servers } from './pages/servers.js'
 import { takedown } from './pages/takedown.js'
 import { traffic } from './pages/traffic.js'
 import { work } from './pages/work.js'
+import { followPulse } from './pulse.js'
 import { needed } from './state.js'
 
 const PAGES = [
@@ -76,3 +77,4 @@ function draw() {
 
 addEventListener('hashchange', redraw)
 follow(draw)
+followPulse('metadata')

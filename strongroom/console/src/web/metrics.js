@@ -96,7 +96,9 @@ export function observe({ value, at }) {
   if (!value) return undefined
   if (last?.at === at) return last.servers
   const servers = parse(value)
-  if (last && at > last.at) {
+  // Without any answer, the rates are not known. They are not zero.
+  const answers = (all) => all.some(({ error }) => !error)
+  if (last && at > last.at && answers(servers) && answers(last.servers)) {
     points = [...points, point(servers, last.servers, (at - last.at) / 1000, at)].slice(-MOST_POINTS)
     sessionStorage.setItem(KEPT, JSON.stringify(points))
   }

@@ -4,6 +4,19 @@ import { read } from './cluster.js'
 import { findings } from './health.js'
 import { observe } from './metrics.js'
 
+/** What may need the operator unnoticed while an answer is missing or old. */
+const SUBJECTS = {
+  status: 'the status',
+  slots: 'moves',
+  scrubs: 'scrubs',
+  members: 'metadata servers',
+  metrics: 'metrics',
+  listed: 'servers',
+  operators: 'certificates of operators',
+  buckets: 'quotas of buckets',
+  tenants: 'quotas of tenants',
+}
+
 /** Metrics have servers by their ids. The servers of one machine share its name, so the role follows. */
 function withNames(servers, listed) {
   const named = (listed ?? []).filter((server) => server.node_name)
@@ -22,9 +35,17 @@ export function needed() {
     level: read('metadata level', { every: 300 }),
     listed: read('server ls', { every: 60 }),
     operators: read('operator ls', { every: 300 }),
-    buckets: read('bucket ls', { every: 60 }),
+    buckets: read('bucket ls', { every: 30 }),
+    tenants: read('tenant ls', { every: 10 }),
   }
   const servers = withNames(observe(answers.metrics), answers.listed.value)
   const values = Object.fromEntries(Object.entries(answers).map(([name, { value }]) => [name, value]))
-  return { ...answers, servers, findings: findings({ ...values, servers }) }
+  const unknown = Object.keys(SUBJECTS).filter((name) => answers[name].error)
+  return {
+    ...answers,
+    servers,
+    findings: findings({ ...values, servers }),
+    unknown: unknown.map((name) => SUBJECTS[name]),
+    isLoading: Object.values(answers).some(({ value, error }) => value === undefined && !error),
+  }
 }

@@ -2,7 +2,7 @@
 
 import { h, svg } from './dom.js'
 import { redraw } from './cluster.js'
-import { count, percent, plural } from './format.js'
+import { count, percent, plural, time } from './format.js'
 
 // Each level has a shape of its own, for those who do not see its colour.
 const SHAPES = {
@@ -102,10 +102,7 @@ export function command(text) {
 /** What to show of an answer that is missing or old. */
 export function problem({ value, error, at }, what) {
   if (error && value === undefined) return h('p', { class: 'unknown' }, icon('warn'), ` ${what}: ${error}`)
-  if (error) {
-    const time = new Date(at).toLocaleTimeString()
-    return h('p', { class: 'unknown' }, icon('warn'), ` ${what} as of ${time}: ${error}`)
-  }
+  if (error) return h('p', { class: 'unknown' }, icon('warn'), ` ${what} as of ${time(at)}: ${error}`)
   return value === undefined && h('p', { class: 'quiet loading' }, 'Loading…')
 }
 

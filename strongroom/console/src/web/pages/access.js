@@ -23,7 +23,7 @@ function list(title, answer, id, columns, what, add) {
 
 export function access({ operators }) {
   const [users, groups, keys, named, labels] = ['user ls', 'user group ls', 'key ls', 'kms-key ls', 'label ls'].map(
-    (run) => read(run, { every: 60 }),
+    (run) => read(run, { every: run === 'key ls' ? 5 : 20 }),
   )
   const perUser = Map.groupBy(keys.value ?? [], (key) => key.user)
   const ofUser = [
@@ -40,7 +40,7 @@ export function access({ operators }) {
     { title: 'Group', value: (group) => group.name },
     { title: 'Members', value: (group) => group.members?.join(', ') ?? '' },
   ]
-  const [roles, directories] = [ask('operator', { roles: {} }, 60), read('directory ls', { every: 60 })]
+  const [roles, directories] = [ask('operator', { roles: {} }, 20), read('directory ls', { every: 20 })]
   const ofRole = [
     { title: 'Role', value: (role) => role.name },
     { title: 'Description', value: (role) => role.description },

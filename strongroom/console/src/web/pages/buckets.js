@@ -63,9 +63,10 @@ function byOwner(buckets) {
   return table('owners', { columns, rows, what: 'users', sort: 1, descending: true })
 }
 
-export function buckets({ buckets }, name, versionName) {
+export function buckets(_, name, versionName) {
   if (versionName) return version(name, versionName)
   if (name) return one(name)
+  const buckets = read('bucket ls', { every: 10 })
   if (!buckets.value) return [heading('Buckets'), problem(buckets, 'The buckets are not known')]
   const all = buckets.value
   return [
@@ -126,7 +127,7 @@ const lag = ({ site, lag_bytes, lacks_more, lag_seconds }) => [
 ]
 
 function one(name) {
-  const answer = read('bucket stat', { argument: name, every: 30 })
+  const answer = read('bucket stat', { argument: name, every: 10 })
   const back = h('p', {}, h('a', { href: '#/buckets' }, '← All buckets'))
   if (!answer.value) return [back, heading(name), problem(answer, 'The bucket is not known')]
   return [

@@ -84,7 +84,7 @@ export function disks({ status, slots, scrubs, listed }, chosen) {
   const { disks } = status.value
   const disk = chosen && disks.find((disk) => disk.disk_text === chosen)
   const racks = racksOf(listed.value)
-  if (disk) return one(disk, status.value, slots, scrubs, racks)
+  if (disk) return one(disk, status, slots, scrubs, racks)
   const own = slotsOf(slots.value)
   const servers = new Set(disks.map(serverOf)).size
   const columns = [
@@ -119,7 +119,8 @@ export function disks({ status, slots, scrubs, listed }, chosen) {
   ]
 }
 
-function one(disk, status, slots, scrubs, racks) {
+function one(disk, answer, slots, scrubs, racks) {
+  const status = answer.value
   const own = slotsOf(slots.value).get(disk.disk)
   const round = scrubs.value?.disks.find((one) => one.disk === disk.disk)
   const facts = [
@@ -135,6 +136,7 @@ function one(disk, status, slots, scrubs, racks) {
   ]
   const number = disk.disk_text.replace('disk', '')
   const drained = own?.draining && own.slots === 0
+  const now = answer.error ? state('warn', 'not known') : state(levelOf(disk, own), stateText(disk, own))
   const buttons = [
     own &&
       !own.draining &&
@@ -145,11 +147,8 @@ function one(disk, status, slots, scrubs, racks) {
   ]
   return [
     h('p', {}, h('a', { href: '#/disks' }, '← All disks')),
-    h(
-      'div',
-      { class: 'heading' },
-      h('h1', { tabindex: -1 }, disk.disk_text, ' ', state(levelOf(disk, own), stateText(disk, own))),
-    ),
+    h('div', { class: 'heading' }, h('h1', { tabindex: -1 }, disk.disk_text, ' ', now)),
+    problem(answer, 'The disk'),
     disk.why && h('p', { class: 'why' }, whyText(disk)),
     details(facts),
     h('div', { class: 'buttons' }, buttons),

@@ -3,7 +3,7 @@
 import { drain } from '../actions.js'
 import { chart } from '../chart.js'
 import { h } from '../dom.js'
-import { bytes, count, date, duration, latency, percent, plural, relative } from '../format.js'
+import { bytes, count, date, duration, latency, percent, plural, relative, time } from '../format.js'
 import { backlog, certificates, diskLevel, isServing, lastBackup, lossText } from '../health.js'
 import { history } from '../metrics.js'
 import { command, fact, icon, meter, problem, quiet, section } from '../ui.js'
@@ -11,7 +11,17 @@ import { diskMap, racksOf } from './disks.js'
 import { latestEvents } from './events.js'
 import { healing, repair } from './work.js'
 
-function safetyBanner(status) {
+function safetyBanner({ value: status, error, at }) {
+  if (error) {
+    const last = status && `What follows is from ${time(at)}.`
+    const title = h('h1', { tabindex: -1 }, 'The state is not known')
+    return h(
+      'div',
+      { class: 'safety warn' },
+      icon('warn'),
+      h('div', {}, title, h('p', {}, error), last && h('p', {}, last)),
+    )
+  }
   const { level, title, text, out_of_reach } = status.verdict
   return h(
     'div',
@@ -83,14 +93,17 @@ const finding = (status, slots) => (found) =>
 const MOST_FINDINGS = 20
 const MOST_SERVERS = 16
 
-function needs(findings, { status, slots }) {
+function needs({ findings, unknown, isLoading, status, slots }) {
   const shown = findings.slice(0, MOST_FINDINGS)
   const more = findings.length - shown.length
   return section(
     'What needs you',
-    shown.length
-      ? h('ul', { class: 'findings' }, shown.map(finding(status.value, slots.value)))
-      : h('p', { class: 'nothing' }, icon('good'), ' Nothing. The cluster looks after itself.'),
+    shown.length > 0 && h('ul', { class: 'findings' }, shown.map(finding(status.value, slots.value))),
+    unknown.length > 0 && problem({ error: unknown.join(', ') }, 'Not known'),
+    shown.length + unknown.length === 0 &&
+      (isLoading
+        ? problem({})
+        : h('p', { class: 'nothing' }, icon('good'), ' Nothing. The cluster looks after itself.')),
     more > 0 && quiet(`And ${count(more)} more; the pages of disks and servers have them all.`),
   )
 }
@@ -172,17 +185,18 @@ function largest(buckets) {
 }
 
 export function overview(state) {
-  const { status, buckets, findings } = state
+  const { status, buckets } = state
   if (!status.value)
-    return [h('h1', { tabindex: -1, class: 'unseen' }, 'Overview'), problem(status, 'The state is not known')]
+    return status.error
+      ? safetyBanner(status)
+      : [h('h1', { tabindex: -1, class: 'unseen' }, 'Overview'), problem(status)]
   const disks = status.value.disks
   const bad = disks.filter((disk) => diskLevel(disk) !== 'good').length
   const points = history()
   return [
-    problem(status, 'The state'),
-    safetyBanner(status.value),
+    safetyBanner(status),
     facts(status.value, buckets.value),
-    needs(findings, state),
+    needs(state),
     latestEvents(),
     disks.length > 0 &&
       section(
@@ -190,7 +204,11 @@ export function overview(state) {
         h(
           'p',
           { class: 'quiet' },
-          bad ? `${plural(bad, 'disk needs', 'disks need')} attention.` : 'All serve, with room for more.',
+          bad
+            ? `${plural(bad, 'disk needs', 'disks need')} attention.`
+            : status.error
+              ? 'All were serving.'
+              : 'All serve, with room for more.',
         ),
         diskMap(disks, state.slots.value, racksOf(state.listed.value), MOST_SERVERS),
       ),

@@ -45,7 +45,7 @@ export function traffic() {
   const top = answer.value
   const leftOut = top?.left_out > 0 ? ` The ${count(top.left_out)} quietest jobs are left out.` : ''
   return [
-    heading('Traffic', top && `Means of the last ${top.seconds} seconds, at all gateways.${leftOut}`),
+    heading('Traffic', top && !answer.error && `Means of the last ${top.seconds} seconds, at all gateways.${leftOut}`),
     problem(answer, 'Traffic'),
     top && [
       busiest('Users', 'users', top.users, [USER, TENANT]),

@@ -64,6 +64,9 @@ function repairs(status) {
   const isLacking = !lost || lost.shards > 0
   return section(
     'Repairs',
+    problem(status, 'Repairs'),
+    health.healing?.pace?.paused &&
+      h('p', { class: 'why' }, 'Repairs are paused. ', command('strongroom repair resume')),
     isLacking && h('p', {}, h('strong', {}, 'Missing: '), `${lossText(lost)} on disks that are offline.`),
     healing(status.value),
     rows.length

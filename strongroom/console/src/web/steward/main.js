@@ -3,6 +3,7 @@
 import { ask, forget } from '../calls.js'
 import { follow, redraw } from '../cluster.js'
 import { h, update } from '../dom.js'
+import { followPulse } from '../pulse.js'
 import { receipt } from '../receipt.js'
 import { forgetTables, heading, problem } from '../ui.js'
 import { compare } from './compare.js'
@@ -98,4 +99,6 @@ document.querySelector('.skip').onclick = (event) => {
 for (const event of ['dragover', 'drop']) addEventListener(event, (it) => it.preventDefault())
 addEventListener('hashchange', () => leave())
 addEventListener('shutout', ({ detail }) => leave(detail))
+addEventListener('back', () => closed && leave())
 follow(draw)
+followPulse('gateway')
