@@ -23,7 +23,7 @@ pub enum Level {
     Bad = 2,
 }
 
-/// Something that the checkup has found.
+/// Something that the checkup has found, or another line of a status that an operator should know of.
 #[derive(Debug)]
 pub struct Finding {
     pub level: Level,
@@ -37,7 +37,12 @@ pub struct Finding {
 }
 
 impl Finding {
-    fn new(level: Level, title: &'static str, topic: &'static str, text: String) -> Self {
+    pub(crate) fn new(
+        level: Level,
+        title: &'static str,
+        topic: &'static str,
+        text: String,
+    ) -> Self {
         Self {
             level,
             is_fault: false,
@@ -45,6 +50,10 @@ impl Finding {
             topic,
             text,
         }
+    }
+
+    pub(crate) fn line(&self) -> String {
+        format!("{:<8} {}", self.topic, self.text)
     }
 
     fn fault(self) -> Self {

@@ -1,5 +1,6 @@
 //! What healing, moves and repairs do, as lines of a status.
 
+use super::checkup::{Finding, Level};
 use messages::healing::{AwayDisk, HealingState, HealingStatus, Progress, Seconds};
 use types::size::{GIB, MIB};
 use types::wording::{plural, short_list};
@@ -19,17 +20,37 @@ pub fn lines(status: &HealingStatus) -> Vec<String> {
         }
     }
     lines.extend(status.recoding.iter().flat_map(super::recoding::lines));
+    lines.extend(restraints(status).iter().map(Finding::line));
+    lines
+}
+
+/// How operators hold this work back.
+pub(crate) fn restraints(status: &HealingStatus) -> Vec<Finding> {
+    let mut all = Vec::new();
     if status.pace.paused {
-        lines.push("pace     PAUSED: nothing is healed, moved, repaired or recoded for up to a day, or until `strongroom repair resume`".to_owned());
+        let text = "PAUSED: nothing is healed, moved, repaired or recoded for up to a day, or until `strongroom repair resume`".to_owned();
+        all.push(Finding::new(
+            Level::Warn,
+            "Repairs are paused",
+            "pace",
+            text,
+        ));
     }
     if let Some(limit) = status.pace.limit {
-        lines.push(format!("pace     at most {limit}/s to each disk"));
+        let text = format!("at most {limit}/s to each disk");
+        all.push(Finding::new(
+            Level::Good,
+            "Repairs are throttled",
+            "pace",
+            text,
+        ));
     }
-    lines.extend(status.maintenance.iter().map(|it| {
+    all.extend(status.maintenance.iter().map(|it| {
         let left = Seconds(it.seconds_left);
-        format!("planned  {} is in maintenance for another {left}", it.scope)
+        let text = format!("{} is in maintenance for another {left}", it.scope);
+        Finding::new(Level::Good, "Planned maintenance", "planned", text)
     }));
-    lines
+    all
 }
 
 /// "12 slots, 1.5 GiB to write: 200.0 MiB/s, 8 s left", for the unit "slot".

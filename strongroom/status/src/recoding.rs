@@ -1,5 +1,6 @@
 //! What recoding does, as lines of a status.
 
+use super::checkup::{Finding, Level};
 use host::date::date;
 use host::size::size;
 use messages::healing::Seconds;
@@ -33,13 +34,19 @@ pub fn lines(summary: &RecodingSummary) -> Vec<String> {
             fate(summary)
         ));
     }
-    if summary.failed.blobs > 0 {
-        let (blobs, bytes) = (summary.failed.blobs, size(summary.failed.bytes.get()));
-        lines.push(format!(
-            "recode   {blobs} blobs of {bytes} could not be recoded, and are tried again; `strongroom recode status` says why"
-        ));
-    }
+    lines.extend(failure(summary).as_ref().map(Finding::line));
     lines
+}
+
+pub(crate) fn failure(summary: &RecodingSummary) -> Option<Finding> {
+    if summary.failed.blobs == 0 {
+        return None;
+    }
+    let (blobs, bytes) = (summary.failed.blobs, size(summary.failed.bytes.get()));
+    let text = format!(
+        "{blobs} blobs of {bytes} could not be recoded, and are tried again; `strongroom recode status` says why"
+    );
+    Some(Finding::new(Level::Warn, "Recoding fails", "recode", text))
 }
 
 /// What becomes of the old shards.

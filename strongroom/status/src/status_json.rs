@@ -1,8 +1,10 @@
 //! The status of a cluster for programs.
 
+use super::checkup::{Finding, Level};
+use super::recovery::RecoveryWarning;
 use super::status::{ClusterStatus, disk_state_text};
 use super::verdict::Verdict;
-use super::{checkup, recovery};
+use super::{checkup, healing, recoding, recovery};
 use serde_json::{Value, json};
 
 impl ClusterStatus {
@@ -41,7 +43,49 @@ impl ClusterStatus {
                 .iter()
                 .flat_map(|health| super::sites::warnings(&health.sites)),
         );
+        let mut notes = Vec::new();
+        for finding in self.other_findings() {
+            let shown = RecoveryWarning {
+                title: finding.title.to_owned(),
+                detail: self.server_names.in_text(&finding.text),
+                command: None,
+            };
+            match finding.level {
+                Level::Good => notes.push(shown),
+                Level::Warn | Level::Bad => warnings.push(shown),
+            }
+        }
         value["warnings"] = json!(warnings);
+        value["notes"] = json!(notes);
         value
+    }
+
+    /// The findings that have a line in the text, and no part in the verdict.
+    fn other_findings(&self) -> Vec<Finding> {
+        let mut all = checkup::findings(self);
+        all.retain(|it| it.level == Level::Good);
+        for work in self.health.iter().flat_map(|health| &health.healing) {
+            all.extend(healing::restraints(work));
+            all.extend(work.recoding.iter().filter_map(recoding::failure));
+        }
+        all.extend(self.setup_findings());
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::status::samples::sound;
+    use messages::healing::HealingStatus;
+
+    #[test]
+    fn paused_repairs_are_a_warning() {
+        let mut status = sound();
+        let warns = |json: serde_json::Value| json["warnings"].to_string().contains("paused");
+        assert!(!warns(status.json()));
+        let mut work = HealingStatus::default();
+        work.pace.paused = true;
+        status.health.as_mut().unwrap().healing = Some(work);
+        assert!(warns(status.json()));
     }
 }

@@ -1,7 +1,7 @@
 //! The status of a cluster as lines for people.
 
 use super::capacity::Capacity;
-use super::checkup::{self, Level};
+use super::checkup::{self, Finding, Level};
 use super::recovery;
 use super::status::{ClusterStatus, MetadataStatus, disk_state_text};
 use super::verdict::{AwayServer, Verdict};
@@ -152,11 +152,8 @@ impl fmt::Display for ClusterStatus {
         if let Some(shared) = &self.shared_servers {
             writeln!(f, "layout   {}", names.in_text(&shared.to_string()))?;
         }
-        for shared in self.shared_devices() {
-            writeln!(f, "devices  {shared}")?;
-        }
-        for withheld in &self.withheld_events {
-            writeln!(f, "events   {}", withheld.text(names))?;
+        for finding in self.setup_findings() {
+            writeln!(f, "{}", finding.line())?;
         }
         for line in self.recovery().iter().flat_map(recovery::lines) {
             writeln!(f, "{}", names.in_text(&line))?;
@@ -176,6 +173,21 @@ impl fmt::Display for ClusterStatus {
 }
 
 impl ClusterStatus {
+    /// Shared devices, and withheld events. Servers have their names here.
+    pub(crate) fn setup_findings(&self) -> Vec<Finding> {
+        let level = match self.depends_on_one_of_its_devices() {
+            true => Level::Warn,
+            false => Level::Good,
+        };
+        let shared = self.shared_devices().into_iter();
+        let shared = shared.map(|text| Finding::new(level, "A device is shared", "devices", text));
+        let withheld = self.withheld_events.iter().map(|it| {
+            let text = it.text(&self.server_names);
+            Finding::new(Level::Warn, "Notifications are withheld", "events", text)
+        });
+        shared.chain(withheld).collect()
+    }
+
     fn write_checkup(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(found) = &self.checkup {
             let working = found

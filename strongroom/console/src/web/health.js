@@ -244,39 +244,38 @@ export function lastBackup(status, servers) {
   return times.length ? Math.max(...times) : undefined
 }
 
-function bucketFindings(buckets) {
-  return buckets.flatMap(({ bucket, quota, usage }) => {
-    const used = usage.Counted
-    const share = quotaShare(quota, used)
-    if (!(share >= QUOTA_SHARE)) return []
-    const title = `Bucket ${bucket.name} has used ${percent(share, 1)} of its quota`
-    return [
-      {
-        level: 'warn',
-        title,
-        detail: 'Uploads are refused when it is used up. Raise it, or delete objects:',
-        command: `strongroom bucket quota ${bucket.name} --bytes SIZE`,
-      },
-    ]
-  })
+/** One item for each limit that is almost reached. `kind` is the command that sets it. */
+function quotaFindings(kind, name, shown, { quota, usage }) {
+  const near = quotaShares(quota, usage.Counted).filter(({ share }) => share >= QUOTA_SHARE)
+  return near.map(({ limit, share }) => ({
+    level: 'warn',
+    title: `${shown} has used ${percent(share, 1)} of its quota of ${limit}`,
+    detail: `Uploads are refused${share < 1 ? ' when it is used up' : ''}. Raise it, or delete objects:`,
+    command: `strongroom ${kind} quota ${name} --${limit} ${limit === 'bytes' ? 'SIZE' : 'NUMBER'}`,
+  }))
 }
 
-/** The used share of a quota, undefined without one. Unfinished uploads and what data set versions keep count, too. */
+/** The used share of each limit. Unfinished uploads and what data set versions keep count, too. */
+function quotaShares(quota, used) {
+  if (!used) return []
+  const parts = {
+    bytes: used.bytes + (used.upload_bytes ?? 0) + (used.kept_bytes ?? 0),
+    objects: used.versions + (used.kept_versions ?? 0),
+  }
+  const limits = Object.keys(parts).filter((limit) => typeof quota[limit] === 'number')
+  return limits.map((limit) => ({ limit, share: quota[limit] ? parts[limit] / quota[limit] : 1 }))
+}
+
+/** The used share of a quota, undefined without one. */
 export function quotaShare(quota, used) {
-  if (!used) return undefined
-  const size = used.bytes + (used.upload_bytes ?? 0) + (used.kept_bytes ?? 0)
-  const objects = used.versions + (used.kept_versions ?? 0)
-  const shares = [
-    [size, quota.bytes],
-    [objects, quota.objects],
-  ].filter(([, most]) => most !== null && most !== undefined)
-  return shares.length ? Math.max(...shares.map(([part, most]) => (most ? part / most : 1))) : undefined
+  const shares = quotaShares(quota, used).map(({ share }) => share)
+  return shares.length ? Math.max(...shares) : undefined
 }
 
 const ORDER = { bad: 0, warn: 1, info: 2 }
 
 /** What needs the operator, the most urgent first: `{ level, title, detail, advice?, command?, action?, disk? }`. */
-export function findings({ status, slots, scrubs, members, level, servers, listed, operators, buckets }) {
+export function findings({ status, slots, scrubs, members, level, servers, listed, operators, buckets, tenants }) {
   const all = []
   if (status) {
     if (status.health?.tolerates < 0) {
@@ -304,11 +303,14 @@ export function findings({ status, slots, scrubs, members, level, servers, liste
       })
     }
     all.push(...(status.warnings ?? []).map((warning) => ({ level: 'warn', ...warning })))
+    all.push(...(status.notes ?? []).map((note) => ({ level: 'info', ...note })))
   }
   for (const { disk_text, why } of slots?.waiting ?? [])
     all.push({ level: 'warn', title: `Slots of ${disk_text} cannot move`, detail: why })
   all.push(...silentFindings(status, scrubs, servers))
-  all.push(...metadataFindings(members ?? []), ...bucketFindings(buckets ?? []))
+  all.push(...metadataFindings(members ?? []))
+  for (const of of tenants ?? []) all.push(...quotaFindings('tenant', of.tenant, `Tenant ${of.tenant}`, of))
+  for (const of of buckets ?? []) all.push(...quotaFindings('bucket', of.bucket.name, `Bucket ${of.bucket.name}`, of))
   for (const server of listed?.filter((server) => server.held && !server.removed) ?? []) {
     all.push({
       level: 'warn',
