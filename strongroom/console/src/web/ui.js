@@ -108,6 +108,7 @@ export function problem({ value, error, at }, what) {
 
 const FIRST_ROWS = 100
 const MORE_ROWS = 500
+const SHORT_TEXT = 24
 const compare = new Intl.Collator('en', { numeric: true, sensitivity: 'base' }).compare
 const tables = new Map()
 
@@ -119,6 +120,13 @@ function sorted(rows, { value }, descending) {
   keyed.sort(([a], [b]) => (typeof a === 'number' && typeof b === 'number' ? a - b : compare(a ?? '', b ?? '')))
   if (descending) keyed.reverse()
   return keyed.map(([, row]) => row)
+}
+
+/** Long texts wrap. Short ones, such as times and ids, stay on one line. */
+function cell({ title, value, show = value, number }, row) {
+  const made = h('td', { class: number && 'number', 'data-title': title }, show(row))
+  made.classList.add(made.textContent.length > SHORT_TEXT ? 'long' : 'short')
+  return made
 }
 
 /**
@@ -153,13 +161,8 @@ export function table(id, { columns, rows, what, sort = 0, descending = false, f
       h('button', { type: 'button', onclick: choose }, column.title),
     )
   })
-  const cell = (row) => (column) =>
-    h(
-      'td',
-      { class: column.number && 'number', 'data-title': column.title },
-      column.show ? column.show(row) : column.value(row),
-    )
-  const body = found.slice(0, chosen.limit).map((row) => h('tr', {}, columns.map(cell(row))))
+  const line = (row) => columns.map((column) => cell(column, row))
+  const body = found.slice(0, chosen.limit).map((row) => h('tr', {}, line(row)))
   const hidden = found.length - body.length
   const search = h('input', {
     type: 'search',

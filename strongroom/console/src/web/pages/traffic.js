@@ -13,12 +13,18 @@ const figure = (title, field, format) => ({
 })
 const condition = (row) => [row.waits && 'waits', row.at_ceiling && 'rate limited'].filter(Boolean).join(', ')
 
+/** Buckets at different labels may have the same name. */
+function bucketText({ bucket, bucket_id }) {
+  if (bucket_id === null) return '–'
+  return bucket ? `${bucket} (bucket${bucket_id})` : `bucket${bucket_id}`
+}
+
 const USER = {
   title: 'User',
   value: (row) => (row.kind === 'role' ? `role ${row.user}` : (row.user ?? `anonymous of ${row.tenant_text}`)),
 }
 const TENANT = { title: 'Tenant', value: (row) => row.tenant_text }
-const BUCKET = { title: 'Bucket', value: (row) => row.bucket ?? '–' }
+const BUCKET = { title: 'Bucket', value: bucketText }
 const JOB = { title: 'Job', value: (row) => row.job || '–' }
 const FIGURES = [
   figure('Read/s', 'read_bytes', bytes),
