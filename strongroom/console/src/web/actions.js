@@ -4,9 +4,12 @@ import { h } from './dom.js'
 import { change } from './cluster.js'
 import { bytes, count, plural } from './format.js'
 import { command, icon, notice } from './ui.js'
-import { domains, isServing, profileDisks } from './health.js'
+import { isLost, isServing, profileDisks } from './health.js'
 
-/** Asks whether to run a command. `effects` are sentences, or `[level, sentence]` where something speaks against it. */
+/**
+ * Asks whether to run a command. `effects` are sentences, or `[level, sentence]` where something speaks against it.
+ * Without `confirm`, the name of the button, it only explains.
+ */
 export function confirm({ title, effects, run, argument, confirm, done, act = () => change(run, argument) }) {
   const dialog = document.getElementById('dialog')
   const text = `strongroom ${run}${argument === undefined ? '' : ` ${argument}`}`
@@ -36,50 +39,68 @@ export function confirm({ title, effects, run, argument, confirm, done, act = ()
       { onsubmit: begin },
       h('h2', { id: 'dialog-title' }, title),
       h('ul', {}, effects.map(effect)),
-      command(text),
+      confirm && command(text),
       failed,
       h(
         'div',
         { class: 'buttons' },
-        h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'),
-        h('button', { type: 'submit', class: 'primary' }, confirm),
+        h('button', { type: 'button', onclick: () => dialog.close() }, confirm ? 'Cancel' : 'Close'),
+        confirm && h('button', { type: 'submit', class: 'primary' }, confirm),
       ),
     ),
   )
   dialog.showModal()
 }
 
-/** What a drain does, from the state of all disks: sentences, and what speaks against it. */
-export function drainEffects(disk, status, slots) {
+/** The most disks that a group of this disk's class spans, and the name of its profile. */
+function widest(disk, status, slots) {
+  const names = slots.profiles?.filter((one) => one.class === disk.class).map(({ k, m }) => `${k}+${m}`) ?? []
+  names.push(status.classes?.find((one) => one.class === disk.class)?.profile_text ?? status.profile_text)
+  const [profile] = names.sort((a, b) => profileDisks(b) - profileDisks(a))
+  return { profile, needed: profileDisks(profile) }
+}
+
+/** What a drain does, from the state of all disks: its `effects`, and whether it `isRefused` for certain. */
+function drainPlan(disk, status, slots) {
   const own = slots.disks.find((one) => one.disk === disk.disk)
-  const draining = new Set(slots.disks.filter((one) => one.draining).map((one) => one.disk))
-  const alike = status.disks.filter((one) => one.class === disk.class)
-  const others = alike.filter((one) => isServing(one) && one.disk !== disk.disk && !draining.has(one.disk))
-  const profile = status.classes?.find((one) => one.class === disk.class)?.profile_text ?? status.profile_text
+  const leaving = new Set(slots.disks.filter((one) => one.draining).map((one) => one.disk)).add(disk.disk)
+  const staying = status.disks.filter((one) => one.class === disk.class && !leaving.has(one.disk))
+  const { profile, needed } = widest(disk, status, slots)
+  if (staying.length < needed) {
+    const why = `${profile} needs ${needed} disks, and ${count(staying.length)} would be left.`
+    const advice = isLost(disk) ? 'Add a disk first, or replace this one.' : 'Add a disk first.'
+    return { isRefused: true, effects: [['warn', `${why} ${advice}`]] }
+  }
+  const others = staying.filter(isServing)
   const room = others.reduce((sum, one) => sum + one.free, 0)
-  const needed = profileDisks(profile)
-  const left = domains(others)
+  const moved = plural(own?.slots ?? 0, 'slot') + (isLost(disk) ? '' : ` with ${bytes(disk.used)}`)
   const effects = [
-    `${plural(own?.slots ?? 0, 'slot')} with ${bytes(disk.used)} move to ${plural(others.length, 'other disk')}, which have ${bytes(room)} free.`,
-    'The disk goes on serving meanwhile, and nothing becomes less safe.',
+    `${moved} move to ${plural(others.length, 'other disk')}, which have ${bytes(room)} free.`,
+    isLost(disk)
+      ? `The disk is ${disk.state_text}, so its shards are rebuilt from the others. Redundancy is reduced until then.`
+      : 'The disk can still be read meanwhile, and nothing becomes less safe.',
     'You can stop at any time. What has moved by then stays where it is.',
   ]
   if (room < 1.1 * disk.used)
     effects.push(['warn', 'The other disks do not have enough room: some slots will wait until you add disks.'])
-  if (left.count < needed) {
-    const what = `${profile} needs ${needed} ${left.kind}s, and ${count(left.count)} would be left`
-    effects.push(['warn', `${what}: some slots will wait until you add one.`])
+  if (others.length < needed)
+    effects.push(['warn', `${profile} needs ${needed} disks: some slots will wait until more of them serve.`])
+  // Only the cluster knows on which servers and racks each group lies.
+  if (!staying.some((one) => one.node === disk.node)) {
+    const rule = 'The drain is refused unless each of its groups has another server and rack to go to.'
+    effects.push(['warn', `No other disk of its server can take the slots. ${rule}`])
   }
-  return effects
+  return { effects }
 }
 
 export function drain(disk, status, slots) {
+  const { effects, isRefused } = drainPlan(disk, status, slots)
   confirm({
-    title: `Drain ${disk.disk_text}?`,
-    effects: drainEffects(disk, status, slots),
+    title: isRefused ? `${disk.disk_text} cannot be drained` : `Drain ${disk.disk_text}?`,
+    effects,
     run: 'disk drain',
     argument: disk.disk,
-    confirm: 'Drain it',
+    confirm: !isRefused && 'Drain it',
     done: `${disk.disk_text} is being drained. Work shows how far it is.`,
   })
 }

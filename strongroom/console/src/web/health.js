@@ -28,12 +28,6 @@ export const profileDisks = (profile) =>
     .slice(0, 2)
     .reduce((sum, part) => sum + Number(part), 0)
 
-/** What may fail as one: servers, or disks where there is a single server. */
-export function domains(disks) {
-  const servers = new Set(disks.map((disk) => disk.node))
-  return servers.size > 1 ? { kind: 'server', count: servers.size } : { kind: 'disk', count: disks.length }
-}
-
 /** A server as people know it. `of` is anything that has a `node`. */
 export const serverName = (of) => of.node_name ?? of.node_text
 

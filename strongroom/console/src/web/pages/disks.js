@@ -14,9 +14,13 @@ export const racksOf = (listed) =>
 const used = (disk) => disk.used / (disk.used + disk.free || 1)
 
 function stateText(disk, own) {
-  if (own?.draining) return own.slots ? 'draining' : 'drained'
-  return disk.state_text
+  if (!own?.draining) return disk.state_text
+  const drain = own.slots ? 'draining' : 'drained'
+  return disk.state_text === 'serving' ? drain : `${disk.state_text}, ${drain}`
 }
+
+/** A disk that cannot be asked reports zeros. */
+const figure = (disk, text) => (isLost(disk) && !(disk.shards || disk.used || disk.free) ? 'not known' : text)
 
 const levelOf = (disk, own) => (own?.draining && !isLost(disk) ? 'busy' : diskLevel(disk))
 
@@ -104,8 +108,8 @@ export function disks({ status, slots, scrubs, listed }, chosen) {
       ? [{ title: 'Class', value: (disk) => disk.class_text ?? '' }]
       : []),
     { title: 'Used', value: used, show: usage, number: true },
-    { title: 'Free', value: (disk) => disk.free, show: (disk) => bytes(disk.free), number: true },
-    { title: 'Shards', value: (disk) => disk.shards, show: (disk) => count(disk.shards), number: true },
+    { title: 'Free', value: (disk) => disk.free, show: (disk) => figure(disk, bytes(disk.free)), number: true },
+    { title: 'Shards', value: (disk) => disk.shards, show: (disk) => figure(disk, count(disk.shards)), number: true },
     { title: 'Folder', value: (disk) => disk.folder ?? '', show: (disk) => h('span', { class: 'path' }, disk.folder) },
     { title: 'Serial', value: (disk) => disk.serial ?? '', show: (disk) => h('span', { class: 'path' }, disk.serial) },
   ]
@@ -128,8 +132,8 @@ function one(disk, answer, slots, scrubs, racks) {
     ['Rack', racks.get(serverOf(disk))],
     ['Folder', disk.folder],
     ['Serial number', disk.serial],
-    ['Used', `${bytes(disk.used)} of ${bytes(disk.used + disk.free)}`],
-    ['Shards', count(disk.shards)],
+    ['Used', figure(disk, `${bytes(disk.used)} of ${bytes(disk.used + disk.free)}`)],
+    ['Shards', figure(disk, count(disk.shards))],
     ['Slots', own && count(own.slots)],
     ['I/O engine', disk.engine],
     ['Last scrubbed', round && (round.ended ? date(round.ended) : 'not yet')],
