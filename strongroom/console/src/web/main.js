@@ -29,7 +29,16 @@ const PAGES = [
 ]
 
 /** The words of the address after `#/`. */
-const place = () => location.hash.replace(/^#\/?/, '').split('/').map(decodeURIComponent)
+const place = () => location.hash.replace(/^#\/?/, '').split('/').map(decoded)
+
+function decoded(word) {
+  try {
+    return decodeURIComponent(word)
+  } catch {
+    // Somebody has typed a lone `%`.
+    return word
+  }
+}
 
 function navigation(current, urgent) {
   const link = ([path, title]) =>
@@ -75,6 +84,11 @@ function draw() {
   shown = address
 }
 
+// As an address, `#main` would be another page.
+document.querySelector('.skip').onclick = (event) => {
+  event.preventDefault()
+  document.getElementById('main').focus()
+}
 addEventListener('hashchange', redraw)
 follow(draw)
 followPulse('metadata')

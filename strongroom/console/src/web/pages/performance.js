@@ -46,10 +46,12 @@ const CHARTS = [
   { title: 'Repairs', lines: [['repaired', 'rebuilt']], format: speed, binary: true },
 ]
 
-export function performance({ metrics, servers }) {
-  const gateways = servers?.filter(
-    (server) => server.all('strongroom_server_info')[0]?.labels.role !== 'storage' && !server.error,
-  )
+export function performance({ metrics, servers, status }) {
+  // The process of `dev` has all roles, and its metrics name only one.
+  const checked = status.value?.checkup?.gateways.map(({ node_text }) => node_text)
+  const isGateway = ({ id, all }) =>
+    all('strongroom_server_info')[0]?.labels.role === 'gateway' || checked?.includes(id)
+  const gateways = checked && servers?.filter((server) => isGateway(server) && !server.error)
   return [
     heading('Performance', 'Since the console was opened, up to an hour. Prometheus keeps more.'),
     problem(metrics, 'The metrics'),
