@@ -214,7 +214,7 @@ def events(now):
     """One of each kind, ten minutes apart."""
     happened = [
         ("recovery", "node7 is back"),
-        ("change", "operator 1: drain disk: disk71, drain true"),
+        ("change", "operator 1: drain disk: disk71"),
         ("action", "slots are moving to other disks"),
         ("failure", "disk18 of node1 is away; about 5211904 shards are out of reach"),
     ]

@@ -18,13 +18,14 @@ const NO_CHANGES: [&str; 4] = [
 ];
 
 /// Only these calls keep their texts. Those of others, such as reasons and policies, may name buckets and objects.
-const WITH_TEXTS: [&str; 8] = [
+const WITH_TEXTS: [&str; 9] = [
     admin_calls::set_address::PATH,
     admin_calls::set_rack::PATH,
     admin_calls::name_server::PATH,
     approval_calls::set_cluster_setting::PATH,
     account_calls::add_user::PATH,
     account_calls::remove_user::PATH,
+    account_calls::add_key::PATH,
     account_calls::set_key_state::PATH,
     account_calls::remove_key::PATH,
 ];

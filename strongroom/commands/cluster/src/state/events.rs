@@ -9,9 +9,10 @@ use client::RemoteMetadata;
 use host::date::exact_date;
 use host::duration::exact_duration;
 use host::stdout::write_line;
-use messages::EventLog;
 use messages::events::{EventKind, KEPT_EVENTS, LoggedEvent, MAX_LISTED_EVENTS};
+use messages::{EventLog, UsageService};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 pub const DEFAULT_COUNT: u64 = 50;
 
@@ -59,14 +60,14 @@ pub fn run(options: &Options) -> Result<()> {
         vec![
             exact_date(logged.time),
             kind_of(logged).1.to_owned(),
-            sentence(&for_people(logged.clone())),
+            sentence(logged),
         ]
     };
     rows.extend(events.iter().map(row));
     write_line(&table(&rows))
 }
 
-/// The newest events, the newest last.
+/// The newest events in words for people, the newest last.
 pub fn list(cluster: &Cluster, count: u64, kind: Option<Kind>) -> Result<Vec<LoggedEvent>> {
     ensure!(
         (1..=KEPT_EVENTS).contains(&count),
@@ -74,7 +75,10 @@ pub fn list(cluster: &Cluster, count: u64, kind: Option<Kind>) -> Result<Vec<Log
     );
     let mut events = cluster.ask(async |servers: &RemoteMetadata| {
         let newest = newest(servers, count, kind).await;
-        newest.context("asking for the events")
+        let newest = newest.context("asking for the events")?;
+        let mut events = Vec::from_iter(newest.into_iter().map(for_people));
+        name_buckets(servers, &mut events).await?;
+        Ok(events)
     })?;
     events.reverse();
     Ok(events)
@@ -104,6 +108,38 @@ async fn newest(
     }
     found.truncate(count);
     Ok(found)
+}
+
+/// The log has only the ids of buckets. A bucket that no longer exists keeps its id.
+async fn name_buckets(servers: &RemoteMetadata, events: &mut [LoggedEvent]) -> Result<()> {
+    // What an operator has written stays as it is.
+    let may_have_id = |detail: &str| detail.contains("bucket") && !detail.contains('"');
+    let changes = events.iter_mut().map(|logged| &mut logged.event);
+    let changes = changes.filter(|it| it.kind == EventKind::Change && may_have_id(&it.detail));
+    let changes = Vec::from_iter(changes);
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let buckets = servers.bucket_usages(None).await;
+    let buckets = buckets.context("asking for the names of buckets")?;
+    let names = buckets.iter().map(|it| &it.bucket);
+    let names = BTreeMap::from_iter(names.map(|it| (it.id.to_string(), it.name.as_str())));
+    for change in changes {
+        change.detail = with_names(&change.detail, &names);
+    }
+    Ok(())
+}
+
+/// The id stays beside the name, since buckets at different labels may have the same name.
+fn with_names(detail: &str, names: &BTreeMap<String, &str>) -> String {
+    let shown = |word: &str| {
+        let id = word.trim_end_matches(',');
+        match names.get(id) {
+            Some(name) => word.replace(id, &format!("{name} ({id})")),
+            None => word.to_owned(),
+        }
+    };
+    Vec::from_iter(detail.split(' ').map(shown)).join(" ")
 }
 
 /// All of an event in one line, with the names of servers.
@@ -177,6 +213,13 @@ fn event_json(logged: &LoggedEvent) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn buckets_get_their_names() {
+        let names = BTreeMap::from([("bucket2".to_owned(), "corpus")]);
+        let shown = with_names("bucket bucket2, bucket21", &names);
+        assert_eq!(shown, "bucket corpus (bucket2), bucket21");
+    }
 
     #[test]
     fn switches_and_times_are_put_into_words() {
