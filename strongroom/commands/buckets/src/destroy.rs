@@ -138,13 +138,10 @@ pub fn run(options: Options) -> Result<()> {
                     table(&rows)
                 ))?;
             }
-            write_line(&progress(cluster)?)
+            write_line(&progress(&all(cluster)?))
         }
         Action::Cancel { number } => {
-            cluster.ask(async |servers: &RemoteMetadata| {
-                let cancelled = servers.cancel_destruction(number).await;
-                cancelled.with_context(|| format!("cancelling destruction {number}"))
-            })?;
+            cancel(cluster, number)?;
             match cluster.json {
                 true => write_json(&json!({ "number": number })),
                 false => write_line(&format!("destruction {number} is cancelled")),
@@ -176,7 +173,14 @@ fn announce_new_key(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-fn all(cluster: &Cluster) -> Result<Vec<Destruction>> {
+pub fn cancel(cluster: &Cluster, number: u64) -> Result<()> {
+    cluster.ask(async |servers: &RemoteMetadata| {
+        let cancelled = servers.cancel_destruction(number).await;
+        cancelled.with_context(|| format!("cancelling destruction {number}"))
+    })
+}
+
+pub fn all(cluster: &Cluster) -> Result<Vec<Destruction>> {
     cluster.ask(async |servers: &RemoteMetadata| {
         let all = servers.destructions().await;
         all.context("asking for the destructions")
@@ -184,11 +188,11 @@ fn all(cluster: &Cluster) -> Result<Vec<Destruction>> {
 }
 
 /// How far each destruction is.
-pub fn progress(cluster: &Cluster) -> Result<String> {
-    Ok(match &all(cluster)?[..] {
+pub fn progress(all: &[Destruction]) -> String {
+    match all {
         [] => "there are no destructions".to_owned(),
         all => table(&rows(all)),
-    })
+    }
 }
 
 /// Approves an order, unless it is a dry run.

@@ -9,6 +9,7 @@ use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use host::duration::parse_duration;
 use host::terminal::printable_lines;
+use messages::destruction::DestructionStage;
 use messages::{AccountService, Destructions};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -25,6 +26,9 @@ pub(super) enum Call {
     },
     Requests {},
     Destructions {},
+    Cancel {
+        number: u64,
+    },
     Receipt {
         number: u64,
     },
@@ -76,7 +80,16 @@ impl Call {
                 .iter()
                 .map(requests::row)
                 .collect(),
-            Self::Destructions {} => destroy::progress(cluster)?.into(),
+            Self::Destructions {} => {
+                let all = destroy::all(cluster)?;
+                let open = all.iter().filter(|it| can_be_cancelled(&it.stage));
+                let numbers = Vec::from_iter(open.map(|it| it.number));
+                json!({ "text": destroy::progress(&all), "cancellable": numbers })
+            }
+            Self::Cancel { number } => {
+                destroy::cancel(cluster, number)?;
+                Value::Null
+            }
             Self::Receipt { number } => cluster.ask(async |servers: &RemoteMetadata| {
                 Ok(servers.destruction_receipt(number).await?.into())
             })?,
@@ -108,4 +121,11 @@ impl Asked {
             }
         }
     }
+}
+
+fn can_be_cancelled(stage: &DestructionStage) -> bool {
+    matches!(
+        stage,
+        DestructionStage::Waiting { .. } | DestructionStage::Deleting { .. }
+    )
 }

@@ -96,6 +96,25 @@ function list(refresh) {
   )
 }
 
+const cancel = (number, refresh) =>
+  button(`Cancel destruction ${number}…`, () =>
+    confirm({
+      title: `Cancel destruction ${number}?`,
+      effects: [
+        'It deletes nothing more, and destroys no keys. What it has deleted already stays deleted.',
+        'To begin it again takes two operators, and a new waiting time.',
+      ],
+      run: `destroy cancel ${number}`,
+      act: async () => {
+        await call('operator', { cancel: { number } })
+        for (const it of [order, review]) it.said = undefined
+        refresh()
+      },
+      confirm: 'Stop the destruction',
+      done: `Destruction ${number} is cancelled.`,
+    }),
+  )
+
 export function takedown() {
   const all = ask('operator', { destructions: {} }, 5)
   const waiting = ask('operator', { requests: {} }, 5)
@@ -118,7 +137,12 @@ export function takedown() {
     ),
     section(
       'Destructions',
-      h('div', {}, problem(all, 'The destructions are not known'), output(all.value)),
+      h('div', {}, problem(all, 'The destructions are not known'), output(all.value?.text)),
+      h(
+        'div',
+        { class: 'buttons' },
+        all.value?.cancellable.map((number) => cancel(number, refresh)),
+      ),
       form(
         fetched,
         'Save its receipt',
