@@ -3,26 +3,39 @@
 import { ask, call } from './calls.js'
 import { h } from './dom.js'
 import { quoted } from './format.js'
-import { button, dropZone, field, outcome } from './forms.js'
+import { attempt, button, dropZone, field, outcome } from './forms.js'
 import { command, icon, section } from './ui.js'
+
+/** The first line is `receipt of   destruction 7`. */
+const title = (text) => text.split('\n', 1)[0].replace(/\s+/g, ' ').replace('receipt', 'Receipt')
 
 export function receipt(values) {
   values.ca ??= ask('authority').value
   const verify = async (receipt) => {
-    values.text = undefined
-    values.text = await call('verify', { receipt, ca: values.ca ?? '' })
-    values.by = values.ca
+    Object.assign(values, { receipt, text: undefined })
+    const ca = values.ca?.trim()
+    if (!ca) throw new Error('Enter the path of the cluster’s certificate above. Your operators have it as ca.pem.')
+    values.text = await call('verify', { receipt, ca })
+    values.by = ca
   }
   return section(
     'Verify a receipt',
     field(values, 'ca', 'The cluster’s certificate', { hint: 'ca.pem, on the machine that runs the console' }),
     dropZone(values, 'Receipt', verify),
     outcome(values),
+    values.failure &&
+      values.receipt &&
+      h(
+        'p',
+        {},
+        button('Verify again', () => attempt(values, () => verify(values.receipt))),
+      ),
     values.text &&
       !values.failure && [
         h(
           'article',
           { class: 'printed' },
+          h('h2', {}, title(values.text)),
           h('h3', {}, icon('good'), ` The signature is valid, checked against ${values.by}`),
           h(
             'pre',
@@ -36,6 +49,6 @@ export function receipt(values) {
           button('Print', () => print()),
         ),
       ],
-    command(`strongroom destroy verify ${quoted(values.name ?? 'receipt.json')} --ca ${quoted(values.ca ?? 'ca.pem')}`),
+    command(`strongroom destroy verify ${quoted(values.name ?? 'receipt.json')} --ca ${quoted(values.ca || 'ca.pem')}`),
   )
 }
