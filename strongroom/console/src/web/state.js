@@ -36,7 +36,7 @@ export function needed() {
     listed: read('server ls', { every: 60 }),
     operators: read('operator ls', { every: 300 }),
     buckets: read('bucket ls', { every: 30 }),
-    tenants: read('tenant ls', { every: 10 }),
+    tenants: read('tenant ls', { every: 30 }),
   }
   const servers = withNames(observe(answers.metrics), answers.listed.value)
   const values = Object.fromEntries(Object.entries(answers).map(([name, { value }]) => [name, value]))
