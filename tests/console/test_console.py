@@ -103,6 +103,26 @@ def test_a_disk_is_drained_after_a_question(open_page):
     assert draining() == []
 
 
+def test_a_drain_promises_only_what_can_happen(open_page):
+    """The disk is absent. Then too few others are left, and then it is being drained."""
+    answers = made_up.answers()
+    page = open_page("disks/disk18", answers=answers)
+    page.get_by_role("button", name="Drain…").click()
+    expect(page.get_by_role("dialog")).to_contain_text("absent, so its shards are rebuilt")
+
+    answers["status"]["disks"] = answers["status"]["disks"][7:18]
+    page = open_page("disks/disk18", answers=answers)
+    page.get_by_role("button", name="Drain…").click()
+    refusal = page.get_by_role("dialog", name="disk18 cannot be drained")
+    expect(refusal).to_contain_text("8+3 needs 11 disks, and 10 would be left")
+    expect(refusal.get_by_role("button")).to_have_text(["Close"])
+
+    answers["rebalance status"]["disks"][17]["draining"] = True
+    page = open_page("disks/disk18", answers=answers)
+    expect(heading(page)).to_have_text("disk18 absent, draining")
+    expect(page.locator("dt:text-is('Shards') + dd")).to_have_text("not known")
+
+
 def test_a_scrub_is_started(open_page):
     page = open_page("work")
     before = {disk["disk"]: disk["round"] for disk in strongroom("scrub", "status")["disks"]}
@@ -147,6 +167,37 @@ def test_the_keyboard_is_enough(open_page):
     page.keyboard.press("Escape")
     expect(page.get_by_role("dialog")).to_have_count(0)
     expect(page.get_by_role("button", name="Drain…")).to_be_focused()
+
+
+def test_the_skip_link_and_a_bad_address_keep_the_page(open_page):
+    page = open_page("buckets/%", answers=made_up.answers())
+    expect(heading(page)).to_have_text("%")
+    page.get_by_role("link", name="Skip to the content").press("Enter")
+    expect(page.locator("main")).to_be_focused()
+    assert page.url.endswith("#/buckets/%")
+
+
+@pytest.mark.parametrize("path", ["", "access", "buckets", "traffic", "events"])
+def test_long_names_and_labels_are_whole(open_page, pictures, path):
+    """Method: no element hides any of its text, and no table is wider than its place."""
+    answers = made_up.answers(servers=4)
+    label = "VS-VERTRAULICH//PROJEKT KÜSTENLINIE/LUFTBILDER//REL TO DEU, FRA, NLD, NOR, POL, "
+    name = "aerial-survey-north-sea-coastline-2026-second-delivery-part-"
+    for at, country in enumerate(["SVK", "SVN"]):
+        answers["key ls"][at]["label_name"] = label + country
+        largest = {"name": f"{name}{at}", "label_name": label + country}
+        answers["bucket ls"][at]["bucket"].update(largest)
+        answers["bucket ls"][at]["bytes"] = 2**50
+        answers["top"]["buckets"][at]["bucket"] = name
+    answers["events"][0]["text"] = name * 4
+    page = open_page(path, answers=answers, viewport={"width": 1280, "height": 920})
+    shown = {"access": label + "SVN", "traffic": f"{name} (bucket2)"}.get(path, name)
+    expect(page.locator("main")).to_contain_text(shown)
+    cut = """() => [...document.querySelectorAll('main :is(td, a, span, .scroll):not(.unseen)')]
+        .filter(it => it.clientWidth && it.scrollWidth > it.clientWidth + 1)
+        .map(it => it.textContent)"""
+    page.screenshot(path=pictures / f"long-{path or 'overview'}.png", full_page=True)
+    assert page.evaluate(cut) == []
 
 
 def marked(value):
@@ -228,7 +279,9 @@ def test_an_old_state_is_called_old(open_page):
     page = open_page(answers=made_up.answers(trouble=False))
     expect(heading(page)).to_have_text("All your data is safe")
     page.route("**/command?*", lambda route: route.fulfill(status=502, body="no gateway answers"))
-    expect(page.locator(".unknown").first).to_contain_text("no gateway answers")
+    expect(heading(page)).to_have_text("The state is not known")
+    expect(page.locator(".safety")).to_contain_text("no gateway answers")
+    expect(page.locator(".unknown").first).to_contain_text("Not known: the status")
 
 
 def test_a_large_cluster_is_shown_at_once(open_page):
