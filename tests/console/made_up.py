@@ -174,6 +174,7 @@ def answers(servers=12, disks=24, buckets=40, trouble=True):
         "jobs": [jobs(node) for node in range(4, 4 + servers)],
         "operator ls": [{**operator, "withdrawn": None}],
         "bucket ls": made,
+        "tenant ls": [],
         "bucket stat": [made[0] | about],
         "user ls": [{"name": name, "created": now} for name in PEOPLE],
         "user group ls": [{"name": "research", "members": PEOPLE[:3]}],
@@ -214,7 +215,7 @@ def events(now):
     """One of each kind, ten minutes apart."""
     happened = [
         ("recovery", "node7 is back"),
-        ("change", "operator 1: drain disk: disk71, drain true"),
+        ("change", "operator 1: drain disk: disk71"),
         ("action", "slots are moving to other disks"),
         ("failure", "disk18 of node1 is away; about 5211904 shards are out of reach"),
     ]
@@ -238,6 +239,7 @@ def top(buckets, dice):
             "user": name,
             "tenant_text": "tenant1",
             "bucket": bucket,
+            "bucket_id": buckets.index(bucket) + 1,
             "job": f"pretrain-{name}",
             "read_bytes": dice.randrange(10**9),
             "written_bytes": dice.randrange(10**7),

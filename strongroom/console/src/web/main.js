@@ -12,6 +12,7 @@ import { servers } from './pages/servers.js'
 import { takedown } from './pages/takedown.js'
 import { traffic } from './pages/traffic.js'
 import { work } from './pages/work.js'
+import { followPulse } from './pulse.js'
 import { needed } from './state.js'
 
 const PAGES = [
@@ -28,7 +29,16 @@ const PAGES = [
 ]
 
 /** The words of the address after `#/`. */
-const place = () => location.hash.replace(/^#\/?/, '').split('/').map(decodeURIComponent)
+const place = () => location.hash.replace(/^#\/?/, '').split('/').map(decoded)
+
+function decoded(word) {
+  try {
+    return decodeURIComponent(word)
+  } catch {
+    // Somebody has typed a lone `%`.
+    return word
+  }
+}
 
 function navigation(current, urgent) {
   const link = ([path, title]) =>
@@ -74,5 +84,11 @@ function draw() {
   shown = address
 }
 
+// As an address, `#main` would be another page.
+document.querySelector('.skip').onclick = (event) => {
+  event.preventDefault()
+  document.getElementById('main').focus()
+}
 addEventListener('hashchange', redraw)
 follow(draw)
+followPulse('metadata')

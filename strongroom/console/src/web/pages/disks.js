@@ -14,9 +14,13 @@ export const racksOf = (listed) =>
 const used = (disk) => disk.used / (disk.used + disk.free || 1)
 
 function stateText(disk, own) {
-  if (own?.draining) return own.slots ? 'draining' : 'drained'
-  return disk.state_text
+  if (!own?.draining) return disk.state_text
+  const drain = own.slots ? 'draining' : 'drained'
+  return disk.state_text === 'serving' ? drain : `${disk.state_text}, ${drain}`
 }
+
+/** A disk that cannot be asked reports zeros. */
+const figure = (disk, text) => (isLost(disk) && !(disk.shards || disk.used || disk.free) ? 'not known' : text)
 
 const levelOf = (disk, own) => (own?.draining && !isLost(disk) ? 'busy' : diskLevel(disk))
 
@@ -84,7 +88,7 @@ export function disks({ status, slots, scrubs, listed }, chosen) {
   const { disks } = status.value
   const disk = chosen && disks.find((disk) => disk.disk_text === chosen)
   const racks = racksOf(listed.value)
-  if (disk) return one(disk, status.value, slots, scrubs, racks)
+  if (disk) return one(disk, status, slots, scrubs, racks)
   const own = slotsOf(slots.value)
   const servers = new Set(disks.map(serverOf)).size
   const columns = [
@@ -104,8 +108,8 @@ export function disks({ status, slots, scrubs, listed }, chosen) {
       ? [{ title: 'Class', value: (disk) => disk.class_text ?? '' }]
       : []),
     { title: 'Used', value: used, show: usage, number: true },
-    { title: 'Free', value: (disk) => disk.free, show: (disk) => bytes(disk.free), number: true },
-    { title: 'Shards', value: (disk) => disk.shards, show: (disk) => count(disk.shards), number: true },
+    { title: 'Free', value: (disk) => disk.free, show: (disk) => figure(disk, bytes(disk.free)), number: true },
+    { title: 'Shards', value: (disk) => disk.shards, show: (disk) => figure(disk, count(disk.shards)), number: true },
     { title: 'Folder', value: (disk) => disk.folder ?? '', show: (disk) => h('span', { class: 'path' }, disk.folder) },
     { title: 'Serial', value: (disk) => disk.serial ?? '', show: (disk) => h('span', { class: 'path' }, disk.serial) },
   ]
@@ -119,7 +123,8 @@ export function disks({ status, slots, scrubs, listed }, chosen) {
   ]
 }
 
-function one(disk, status, slots, scrubs, racks) {
+function one(disk, answer, slots, scrubs, racks) {
+  const status = answer.value
   const own = slotsOf(slots.value).get(disk.disk)
   const round = scrubs.value?.disks.find((one) => one.disk === disk.disk)
   const facts = [
@@ -127,14 +132,15 @@ function one(disk, status, slots, scrubs, racks) {
     ['Rack', racks.get(serverOf(disk))],
     ['Folder', disk.folder],
     ['Serial number', disk.serial],
-    ['Used', `${bytes(disk.used)} of ${bytes(disk.used + disk.free)}`],
-    ['Shards', count(disk.shards)],
+    ['Used', figure(disk, `${bytes(disk.used)} of ${bytes(disk.used + disk.free)}`)],
+    ['Shards', figure(disk, count(disk.shards))],
     ['Slots', own && count(own.slots)],
     ['I/O engine', disk.engine],
     ['Last scrubbed', round && (round.ended ? date(round.ended) : 'not yet')],
   ]
   const number = disk.disk_text.replace('disk', '')
   const drained = own?.draining && own.slots === 0
+  const now = answer.error ? state('warn', 'not known') : state(levelOf(disk, own), stateText(disk, own))
   const buttons = [
     own &&
       !own.draining &&
@@ -145,11 +151,8 @@ function one(disk, status, slots, scrubs, racks) {
   ]
   return [
     h('p', {}, h('a', { href: '#/disks' }, '← All disks')),
-    h(
-      'div',
-      { class: 'heading' },
-      h('h1', { tabindex: -1 }, disk.disk_text, ' ', state(levelOf(disk, own), stateText(disk, own))),
-    ),
+    h('div', { class: 'heading' }, h('h1', { tabindex: -1 }, disk.disk_text, ' ', now)),
+    problem(answer, 'The disk'),
     disk.why && h('p', { class: 'why' }, whyText(disk)),
     details(facts),
     h('div', { class: 'buttons' }, buttons),
