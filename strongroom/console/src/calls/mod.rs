@@ -50,6 +50,10 @@ enum Call {
         form: preview::Form,
     },
     Members(preview::Extent),
+    Difference {
+        old: preview::Extent,
+        new: preview::Extent,
+    },
     Folder {
         path: String,
     },
@@ -161,6 +165,7 @@ impl Desk {
             Call::List(page) => page.list()?,
             Call::Text { of, form } => of.text(form)?,
             Call::Members(shard) => shard.members()?,
+            Call::Difference { old, new } => old.difference(&new)?,
             Call::Folder { path } => delivery::folder(&path)?,
             Call::NewLabel { bucket } => delivery::new_label(&bucket)?,
             Call::Import(delivery) => self.import.begin(delivery)?,
