@@ -114,7 +114,7 @@ def look_inside(desk, steward):
     expect(steward.main.locator("img").nth(11)).to_have_js_property("naturalWidth", 320)
     steward.sees("Of all 12 files")
     steward.look("inside")
-    steward.fill({"Names that begin with": "images/tile-1"})
+    steward.fill({"Names that contain": "tile-1"})
     steward.press("Search")
     expect(steward.main.locator("img")).to_have_count(2)
     steward.follow("coastline--v1/", "surf.wav")

@@ -47,6 +47,7 @@ const FILES: &[(&str, &str)] = files![
     "steward/places.js",
     "steward/preview.js",
     "steward/readers.js",
+    "steward/scan.js",
     "steward/sets.js",
     "steward/share.js",
     "steward/takedown.js",
