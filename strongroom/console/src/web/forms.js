@@ -4,6 +4,39 @@ import { redraw } from './cluster.js'
 import { h } from './dom.js'
 
 const MAX_FILE_BYTES = 128 << 20
+/** Slower than any double click. The browser's own count ends at about half of this. */
+const DOUBLE_CLICK_MS = 1000
+const DOUBLE_CLICK_PIXELS = 8
+
+/** The last click on a button. `at` is its time, or the end of the work that it has begun. */
+let lastClick
+
+/**
+ * The second half of a double click never repeats work, and never reaches a button that has since come under the
+ * pointer, such as that of the next row or of a dialog. This holds for all buttons of all pages.
+ */
+function guardClick(event) {
+  const target = event.target.closest('button')
+  // A key has no place on the screen.
+  if (!target || !event.detail) return
+  const click = {
+    x: event.clientX,
+    y: event.clientY,
+    at: event.timeStamp,
+    name: target.ariaLabel ?? target.textContent,
+  }
+  const isSecond =
+    lastClick &&
+    click.at - lastClick.at < DOUBLE_CLICK_MS &&
+    Math.hypot(click.x - lastClick.x, click.y - lastClick.y) < DOUBLE_CLICK_PIXELS
+  if (isSecond && (lastClick.hasWorked || click.name !== lastClick.name)) {
+    event.preventDefault()
+    event.stopPropagation()
+  } else lastClick = click
+}
+
+addEventListener('click', guardClick, { capture: true })
+for (const other of ['input', 'drop', 'hashchange']) addEventListener(other, () => (lastClick = undefined))
 
 /** Browsers neither remember what is typed here, nor send it to a spelling service. */
 export function field(values, name, title, { hint, choices, beside, ...more } = {}) {
@@ -29,6 +62,7 @@ export function field(values, name, title, { hint, choices, beside, ...more } = 
 export async function attempt(values, work) {
   if (values.busy) return
   Object.assign(values, { busy: true, failure: undefined })
+  const click = lastClick
   redraw()
   try {
     await work()
@@ -36,6 +70,7 @@ export async function attempt(values, work) {
     values.failure = error.message
   }
   values.busy = false
+  if (click) Object.assign(click, { hasWorked: true, at: performance.now() })
   redraw()
 }
 
