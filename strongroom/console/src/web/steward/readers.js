@@ -1,6 +1,7 @@
 // The owner's report: who has read a data set, by person and day.
 
-import { ask } from '../calls.js'
+import { call, once } from '../calls.js'
+import { redraw } from '../cluster.js'
 import { h } from '../dom.js'
 import { bytes, count, date, visible } from '../format.js'
 import { button, field, save } from '../forms.js'
@@ -36,11 +37,12 @@ function chart(rows, by, order, part) {
   return bars(`Reads by ${by}${all.length > BARS ? `: the ${part} ${BARS}` : ''}`, all.slice(0, BARS))
 }
 
-function report({ rows, csv, gaps }) {
+function report({ at, rows, csv, gaps }) {
   return [
     gaps.map((it) => h('p', { class: 'why' }, it)),
     section(
       'By person and day',
+      quiet(`As of ${date(at)} ${at.toISOString().slice(11, 19)} UTC`),
       rows.length > 0 &&
         h(
           'div',
@@ -61,16 +63,26 @@ function report({ rows, csv, gaps }) {
 export function readers({ bucket }, values) {
   if (!values.days) Object.assign(values, { days: '30', version: '' })
   const name = source({ bucket, version: values.version })
-  const answer = ask('readers', { bucket: name, days: +values.days })
+  const filter = { bucket: name, days: +values.days }
+  const refresh = () => {
+    values.turn = (values.turn ?? 0) + 1
+    redraw()
+  }
+  // An earlier filter that is chosen again gets a new report too.
+  const answer = once(['readers', filter, values.turn], async (signal) => ({
+    at: new Date(),
+    ...(await call('readers', filter, signal)),
+  }))
   const parts = [['', 'the bucket and all versions'], ...(versions(bucket).value ?? []).map(({ tag }) => [tag, tag])]
   const since = date(Date.now() - (values.days - 1) * 86_400_000)
   return [
     heading('Who has read it?'),
     h(
       'div',
-      { class: 'form' },
+      { class: 'form', oninput: refresh },
       field(values, 'version', 'Of', { choices: parts }),
       field(values, 'days', 'In', { choices: PERIODS }),
+      button('Refresh', refresh),
     ),
     quiet(OMITTED),
     problem(answer, 'The report is not known'),
