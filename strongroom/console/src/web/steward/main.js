@@ -8,9 +8,9 @@ import { forgetTables, heading, problem } from '../ui.js'
 import { compare } from './compare.js'
 import { delivery } from './delivery.js'
 import { inside } from './inside.js'
-import { here, link, source } from './places.js'
+import { here, keepOffset, link, restoreOffset, source } from './places.js'
 import { readers } from './readers.js'
-import { about, banner, sets } from './sets.js'
+import { about, banner, sets, versions } from './sets.js'
 import { share } from './share.js'
 import { takedown } from './takedown.js'
 import { unwatch, watch } from './watch.js'
@@ -31,12 +31,16 @@ const OF_A_SET = {
   readers: ['Who has read it?', readers],
   takedown: ['Take down', takedown],
 }
+const FOR_THE_OWNER = ['readers', 'takedown']
+const NOT_FOR_EVERY_READER = ['compare', 'share', ...FOR_THE_OWNER]
 
 /** What the page's forms hold. */
 let values = {}
 /** Why the page is closed. */
 let closed
 let hasMoved = false
+/** The open data set, and its pages that would refuse this user. Asked once, since the audit records each refusal. */
+let refusing = {}
 
 function leave(why) {
   ;[closed, values, hasMoved] = [why, {}, true]
@@ -48,11 +52,29 @@ function leave(why) {
   redraw()
 }
 
+/** `undefined` until the answers are there. Where one is in doubt, the page is offered, and says itself what is wrong. */
+function refusingPages(bucket) {
+  const isOpen = ({ value, error }) => value === undefined && !error
+  const own = ask('buckets', {})
+  if (isOpen(own)) return
+  if (own.value?.includes(bucket)) return []
+  const all = versions(bucket)
+  if (isOpen(all)) return
+  if (all.status === 403) return NOT_FOR_EVERY_READER
+  const shares = ask('shares', { bucket })
+  if (isOpen(shares)) return
+  if (shares.status === 403) return ['share', ...FOR_THE_OWNER]
+  return own.value ? FOR_THE_OWNER : []
+}
+
 function navigation({ page, bucket, version }) {
+  if (bucket !== refusing.bucket) refusing = { bucket }
+  if (bucket && !closed) refusing.pages ??= refusingPages(bucket)
+  const isOffered = ([to]) => to === page || !(refusing.pages ?? NOT_FOR_EVERY_READER).includes(to)
   const links = (pages, of) =>
-    Object.entries(pages).map(([to, [title]]) =>
-      h('li', {}, link({ ...of, page: to }, title, { 'aria-current': to === page && 'page' })),
-    )
+    Object.entries(pages)
+      .filter(isOffered)
+      .map(([to, [title]]) => h('li', {}, link({ ...of, page: to }, title, { 'aria-current': to === page && 'page' })))
   return [
     h('a', { class: 'brand', href: '/' }, h('img', { src: 'icon.svg', alt: '', width: 22, height: 22 }), 'Strongroom'),
     h(
@@ -85,9 +107,9 @@ function draw() {
   document.title = `${title} – Strongroom`
   if (hasMoved && main.querySelector('h1')) {
     main.querySelector('h1').focus({ preventScroll: true })
-    scrollTo(0, 0)
     hasMoved = false
   }
+  restoreOffset()
 }
 
 document.querySelector('.skip').onclick = (event) => {
@@ -96,6 +118,9 @@ document.querySelector('.skip').onclick = (event) => {
 }
 // The browser would open a file that is dropped beside its place.
 for (const event of ['dragover', 'drop']) addEventListener(event, (it) => it.preventDefault())
-addEventListener('hashchange', () => leave())
+addEventListener('hashchange', (event) => {
+  keepOffset(event)
+  leave()
+})
 addEventListener('shutout', ({ detail }) => leave(detail))
 follow(draw)
