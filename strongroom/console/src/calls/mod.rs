@@ -58,6 +58,7 @@ enum Call {
     },
     Import(delivery::Delivery),
     LastImport {},
+    Findings {},
     Shares {
         bucket: BucketName,
     },
@@ -165,6 +166,7 @@ impl Desk {
             Call::NewLabel { bucket } => delivery::new_label(&bucket)?,
             Call::Import(delivery) => self.import.begin(delivery)?,
             Call::LastImport {} => self.import.state(),
+            Call::Findings {} => json!(self.import.findings_csv()),
             Call::Shares { bucket } => dataset_access::list(&bucket)?,
             Call::Share { bucket, share } => dataset_access::add(&bucket, &share)?,
             Call::Unshare { bucket, share } => dataset_access::remove(&bucket, &share)?,

@@ -3,9 +3,9 @@
 import { confirm } from '../actions.js'
 import { again, ask, call, once } from '../calls.js'
 import { redraw } from '../cluster.js'
-import { h } from '../dom.js'
+import { h, update } from '../dom.js'
 import { bytes, count, plural, quoted, visible } from '../format.js'
-import { button, field, form } from '../forms.js'
+import { attempt, button, field, form, save } from '../forms.js'
 import { command, heading, icon, problem, quiet, share, table } from '../ui.js'
 import { link } from './places.js'
 import { banner } from './sets.js'
@@ -15,18 +15,19 @@ const EMPTY = { folder: '', bucket: '', checksums: '', tag: 'v1', card: '', excl
 const FINDINGS = [
   { title: 'File', value: (it) => visible(it.name) },
   { title: 'Finding', value: (it) => it.finding.replaceAll('_', ' ') },
-  {
-    title: 'Why',
-    value: (it) => it.detail,
-    show: (it) => h('small', {}, visible(it.detail.replace('see --delete', 'tick “Delete” below'))),
-  },
+  { title: 'Why', value: (it) => it.detail, show: (it) => h('small', {}, visible(it.detail)) },
 ]
+const SHOWN_ENTRIES = 1000
+/** S3's rule for the name of a bucket. */
+const NAME = /^(?!.*\.\.)(?!(\d+\.){3}\d+$)[a-z\d][a-z\d.-]{1,61}[a-z\d]$/
+const NAME_RULE =
+  'The name of a data set has 3 to 63 lower-case letters, digits, hyphens and single dots. It begins and ends with a letter or digit, and is no IP address.'
 
 /** A browser tells no page where a file is, and it may run on another machine. So the console lists the folders. */
 async function choose(values, name, start) {
   const dialog = document.getElementById('dialog')
   const failed = h('p', { role: 'alert', class: 'failed' })
-  const { path, entries, is_cut } = await call('folder', { path: start })
+  const { path, entries, total } = await call('folder', { path: start })
   const take = (chosen) => {
     values[name] = chosen
     dialog.close()
@@ -42,10 +43,32 @@ async function choose(values, name, start) {
       isFile && name === 'folder' ? quiet(text) : button(text, isFile ? () => take(chosen) : open, { class: 'plain' }),
     )
   }
+  const listing = h('div')
+  const search = (text) => {
+    const found = entries.filter(([, it]) => it.toLowerCase().includes(text.toLowerCase()))
+    const shown = found.slice(0, SHOWN_ENTRIES)
+    update(listing, [
+      h('ul', { class: 'files' }, [[false, '..'], ...shown].map(entry)),
+      quiet([
+        found.length > shown.length &&
+          `These are the first ${count(shown.length)} of ${count(found.length)} by name. Search for the others. `,
+        total > entries.length &&
+          `Only the first ${count(entries.length)} of ${count(total)} are searched. You can also type a path into the form.`,
+      ]),
+    ])
+  }
+  search('')
   dialog.replaceChildren(
     h('h2', { id: 'dialog-title' }, visible(path)),
-    h('ul', { class: 'files' }, [[false, '..'], ...entries].map(entry)),
-    quiet(is_cut && 'The folder has more. You can also type a path into the form.'),
+    h('input', {
+      type: 'search',
+      autocomplete: 'off',
+      spellcheck: 'false',
+      placeholder: 'Search this folder',
+      'aria-label': 'Search this folder',
+      oninput: ({ target }) => search(target.value),
+    }),
+    listing,
     failed,
     h(
       'div',
@@ -68,7 +91,7 @@ function line(it) {
   return `strongroom dataset import ${word(it.folder || 'FOLDER')} ${quoted(`s3://${it.bucket || 'NAME'}`)}${given.join('')}${it.delete ? ' --delete' : ''}${it.create ? ' --create' : ''}`
 }
 
-function result({ delivery, is_running, progress, findings, finding_count, notes, summary, failure }) {
+function result({ delivery, is_running, progress, findings, finding_count, notes, summary, failure }, saveFindings) {
   const { bucket, tag } = delivery
   const [level, title] = is_running
     ? ['info', `Importing into ${bucket}`]
@@ -116,6 +139,7 @@ function result({ delivery, is_running, progress, findings, finding_count, notes
     ),
     findings.length > 0 && table('findings', { columns: FINDINGS, rows: findings, what: 'findings' }),
     finding_count > findings.length && quiet(`These are the first of ${count(finding_count)} findings.`),
+    findings.length > 0 && !is_running && h('p', {}, button('Save all findings', saveFindings)),
   ]
 }
 
@@ -165,7 +189,9 @@ export function delivery(_, values) {
       confirm: 'Import and delete',
       done: 'The import has begun.',
     })
+  const saveFindings = () => attempt(values, async () => save('findings.csv', `\ufeff${await call('findings')}`))
   const submit = async () => {
+    if (!NAME.test(values.bucket)) throw new Error(NAME_RULE)
     const newLabel = await call('new_label', { bucket: values.bucket })
     if (newLabel) return askToCreate(newLabel)
     return values.delete ? askToDelete() : begin()
@@ -183,7 +209,7 @@ export function delivery(_, values) {
     h(
       'div',
       { class: 'stack' },
-      before && result(shown),
+      before && result(shown, saveFindings),
       error && last.value.finding_count > 0 && problem({ error }, 'The findings are not shown'),
     ),
     h(
@@ -199,7 +225,6 @@ export function delivery(_, values) {
         }),
         field(values, 'bucket', 'Data set', {
           required: true,
-          pattern: '[a-z0-9][a-z0-9.\\-]{1,61}[a-z0-9]',
           hint: 'In lower case. A new one gets your label',
         }),
         field(values, 'tag', 'Version', {
