@@ -84,21 +84,28 @@ class Life:
 
     def await_good(self, name: str) -> None:
         """Waits as an operator does before the next intervention."""
-        site, status = self.sites[name], {}
+        site, began, seen = self.sites[name], time.monotonic(), []
 
         def is_good() -> bool:
-            status.update(site.status())
+            status = site.status()
+            verdict = status.get("verdict", {})
+            seen.append((f"{verdict.get('title')}: {verdict.get('text')}", time.monotonic()))
             # The warning about groups that have yet to spread leads an operator there.
-            asks = "rebalance status" in status.get("verdict", {}).get("text", "")
+            asks = "rebalance status" in verdict.get("text", "")
             if asks and "stopped until" in site.ask("rebalance status").text:
                 site.run("rebalance start")
             disks = status.get("disks", ())
             is_final = not any(disk.get("uncompared") for disk in disks)
-            return is_final and status.get("verdict", {}).get("level") == "good"
+            return is_final and verdict.get("level") == "good"
 
         if not until(is_good, 2 * PATIENCE):
             # What is asked now may be good already.
-            said = f"last seen: {status.get('verdict')}\n"
+            said = ""
+            for verdict, answers in itertools.groupby(seen, lambda it: it[0]):
+                times = [at - began for _, at in answers]
+                said += (
+                    f"{len(times)} times from {times[0]:.0f} s to {times[-1]:.0f} s: {verdict}\n"
+                )
             said += f"{site.ask('status').text} {site.ask('repair status').text}"
             self.end(Promise.ENDS, "a mended site becomes good", said, name)
         self.halls[name].is_recovering = False
