@@ -297,8 +297,8 @@ class Hall(Holdings):
     # In seconds, while it reclaims.
     reclaim_delay: int = 2
     is_recoding: bool = False
-    # Added time ends the lease under which a gateway writes, so its next shards may be orphans.
-    has_added_time: bool = False
+    # When time was last added, until the orphans that it may leave are collected.
+    time_added_at: float | None = None
     # The one disk that is drained, or was removed afterwards.
     drained: str = ""
     is_draining: bool = False

@@ -19,6 +19,7 @@ from .life import Life
 from .model import BUCKETS
 from .steps import ENDING, KINDS, STEPS, Refused, last_step
 from .steps.histories import RECLAIM_DELAYS
+from .steps.upkeep import collect_orphans
 
 SHORTENING_SECONDS = 1800
 # Site a stays at the feature level before while only these happen. So it has rows of both levels.
@@ -71,6 +72,8 @@ class Telling:
             except Refused:
                 self.refused.append(step.name)
             self.life.judge()
+            for name in self.life.halls:
+                collect_orphans(self.life, name)
         if (seconds := time.monotonic() - began) > 2:
             self.life.record(f"this step took {seconds:.0f} s")
 

@@ -274,13 +274,13 @@ def stage_of(life: Life, name: str) -> tuple[str, dict[str, Any]]:
 
 def add_time(life: Life, name: str, minutes: int) -> None:
     site, span = life.sites[name], f"{minutes}m"
-    life.halls[name].has_added_time = True
     for session in life.halls[name].people.sessions:
         session.added_hours += minutes / 60
     proposal = site.run(f"metadata time add {span} --reason wait --json")
     number = life.must(name, proposal, "adding time").json()["number"]
     answer = site.run(f"metadata time approve {number} {span}", operator=2)
     life.must(name, answer, "adding time")
+    life.halls[name].time_added_at = time.monotonic()
 
 
 @step("backups", 1, lambda life: life.working())

@@ -1,6 +1,7 @@
 """The operator's work: recoding, drains, healing, maintenance and restarts."""
 
 import itertools
+import time
 from collections.abc import Iterator
 
 from ..findings import Promise
@@ -9,6 +10,9 @@ from ..model import Bucket, Trouble
 from ..site import MACHINES, PATIENCE, Answer, until
 from .faults import break_, deploy, may_break, must_tolerate
 from .table import Refused, accepted, each, step
+
+# A gateway's session ends unless it is renewed within this time.
+SESSION_SECONDS = 60
 
 
 def calm(life: Life) -> list[str]:
@@ -234,11 +238,8 @@ def check(life: Life, name: str) -> None:
     site = life.sites[name]
 
     def is_clean() -> bool:
-        answer = site.ask("check --deep --json")
-        if life.halls[name].has_added_time and has_only_orphans(answer):
-            # Each disk would remove them within an hour.
-            site.run("check --repair")
-        return answer.ok
+        collect_orphans(life, name, at_once=True)
+        return site.ask("check --deep").ok
 
     if not life.halls[name].troubles and not until(is_clean, pause=3):
         life.end(
@@ -246,6 +247,26 @@ def check(life: Life, name: str) -> None:
         )
     life.must(name, site.run("metadata audit"), "`metadata audit`")
     check_jobs(life, name)
+
+
+def collect_orphans(life: Life, name: str, at_once: bool = False) -> None:
+    """Added time ends a gateway's lease. What it writes until it notices is never committed.
+
+    Each disk would remove these orphans within an hour. Once every gateway has noticed and the
+    disks are clean, added time excuses no further orphan.
+    """
+    hall, site = life.halls[name], life.sites[name]
+    if hall.time_added_at is None or hall.troubles:
+        return
+    is_noticed = time.monotonic() > hall.time_added_at + SESSION_SECONDS
+    if not is_noticed and not at_once:
+        return
+    if has_only_orphans(answer := site.ask("check --json")):
+        site.run("check --repair")
+        answer = site.ask("check --json")
+    if answer.ok and is_noticed:
+        life.record(f"{name}: no orphan of the added time is left")
+        hall.time_added_at = None
 
 
 def has_only_orphans(check: Answer) -> bool:
