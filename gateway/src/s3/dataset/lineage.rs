@@ -57,7 +57,9 @@ pub(crate) async fn get(call: &Call) -> S3Result<Response> {
         below = names.relatives(Relation::Descendants).await?;
     }
     // Identities are random, and would give no useful order.
-    below.versions.sort_by(|a, b| (a.distance, &a.version.name).cmp(&(b.distance, &b.version.name)));
+    below
+        .versions
+        .sort_by(|a, b| (a.distance, &a.version.name).cmp(&(b.distance, &b.version.name)));
     let lineage = Lineage {
         is_cut_short: above.is_cut_short || below.is_cut_short,
         ancestors: ancestors(&inputs, above.versions),
