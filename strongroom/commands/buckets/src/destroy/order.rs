@@ -265,11 +265,11 @@ impl Order {
             text += &format!("\n\n{}", copies.to_text());
         }
         for (record, entry) in self.resolution.records().zip(0..) {
-            let own = self
-                .resolution
-                .names
-                .iter()
-                .filter(|it| it.entry == Some(entry));
+            // Derived versions belong to no single record, so the first record has them.
+            let own =
+                self.resolution.names.iter().filter(|it| {
+                    it.entry == Some(entry) || (entry == 0 && it.fate == Fate::Derived)
+                });
             if let Some(at) = all.iter().position(|it| it == record) {
                 json[at]["names"] = json!(Vec::from_iter(own));
             }
