@@ -43,6 +43,7 @@ const FILES: &[(&str, &str)] = files![
     "steward/compare.js",
     "steward/delivery.js",
     "steward/inside.js",
+    "steward/lineage.js",
     "steward/main.js",
     "steward/places.js",
     "steward/preview.js",

@@ -5,6 +5,7 @@ import { h } from '../dom.js'
 import { bytes, count, plural, visible } from '../format.js'
 import { attempt, button, field, form, outcome, save } from '../forms.js'
 import { command, details, heading, problem, quiet, section, table } from '../ui.js'
+import { lineage } from './lineage.js'
 import { go, link, source } from './places.js'
 import { watch } from './watch.js'
 
@@ -115,9 +116,13 @@ export function about(place, values) {
     { title: 'Keys that begin with', value: (it) => visible(it.prefix ?? 'anything') },
     { title: 'Size', value: (it) => it.own_bytes + it.shared_bytes, show: size, number: true },
   ]
+  const { labels = [], drawing } = version ? lineage(place, describe(bucket, version).value?.identity) : {}
   return [
+    // It takes the place of the page's own banner. Without a placeholder, the heading would lose the focus.
+    labels.length > 1 ? banner(labels) : h('p', { hidden: true }),
     heading(source(place)),
     h('div', { class: 'stack' }, version && described(describe(bucket, version))),
+    drawing,
     version && manifest(values, bucket, version),
     all.status !== 403 &&
       section(
