@@ -7,6 +7,7 @@ tests/README.md#life explains it. The parts, from the top:
     steps/         what users do, and the claims that they check
     life, judge    the two sites with their model; reads everything after each step
     sessions       tries the sessions and tokens of a directory's people after each step
+    lineage        holds ancestors, descendants and derived versions against the model's graph
     mounts         reads through the mount of a data set version after each step
     model, people  what each name should show; whom the directory signs in
     provider       signs the people's tokens

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from . import contents
 from .findings import Promise
 from .followers import note_followers
-from .model import AUTOMATIC, Bucket, Entry, Hall, Name
+from .model import AUTOMATIC, Bucket, Entry, Hall, Name, Naming
 from .s3 import CLIENT_KEY, Response
 
 if TYPE_CHECKING:
@@ -93,6 +93,9 @@ class BucketReader:
             del self.hall.buckets[bucket.name]
             self.hall.refused_senders |= bucket.senders
             return False
+        # A transfer may have brought them.
+        for identity in self.life.origins.keys() & found.values():
+            self.hall.namings.setdefault((bucket.made, identity), Naming(bucket.level))
         for number, dataset in list(bucket.datasets.items()):
             if found.get(number) != dataset.identity:
                 if not may_go(Name("", number), "bucket", "dataset"):

@@ -9,7 +9,7 @@ from typing import Any, NoReturn
 from . import contents, ground
 from .findings import Ended, Finding, Promise, expected_failures
 from .judge import judge
-from .model import Bucket, Entry, Hall
+from .model import Bucket, Entry, Hall, Origin
 from .mounts import MountedVersion, judge_mount
 from .s3 import Response
 from .sessions import judge_sessions
@@ -40,6 +40,10 @@ class Life:
         self.media: dict[str, Any] = {}
         # The contents that were uploaded in parts with SHA-256, which is no digest of all bytes.
         self.without_digest: set[int] = set()
+        # Of each version that a step has named, by identity.
+        self.origins: dict[str, Origin] = {}
+        # False before the upgrade, and for a release without lineage.
+        self.keeps_lineage = False
         # By site.
         self.mounts: dict[str, MountedVersion] = {}
 

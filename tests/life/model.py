@@ -50,6 +50,22 @@ class Dataset(NamedTuple):
     moment: int
 
 
+class Origin(NamedTuple):
+    """The identities of the versions that a version was made from. They are equal at all sites."""
+
+    inputs: frozenset[str] = frozenset()
+    # Those of them that were forked or imported.
+    copied: frozenset[str] = frozenset()
+
+
+class Naming(NamedTuple):
+    """A version's bucket, when the version was named or received."""
+
+    level: int
+    # `None`: it was received.
+    entries: frozenset[Entry] | None = None
+
+
 class State(NamedTuple):
     """What a bucket has offered to the other site."""
 
@@ -80,6 +96,9 @@ class Bucket:
     held: set[Name] = field(default_factory=set)
     retained: set[Name] = field(default_factory=set)
     datasets: dict[int, Dataset] = field(default_factory=dict)
+    # The identities of the versions that were forked or imported into it, and that may have been.
+    copied: set[str] = field(default_factory=set)
+    perhaps_copied: set[str] = field(default_factory=set)
     past: dict[str, set[Entry]] = field(default_factory=dict)
     etags: dict[tuple[str, str], bytes] = field(default_factory=dict)
     # Erased objects of data set versions, of which a note stays. 0: it has arrived as a note.
@@ -200,6 +219,8 @@ class Destruction:
     stored: dict[tuple[int, Name], Hashable] = field(default_factory=dict)
     before: dict[int, dict[Name, Hashable]] = field(default_factory=dict)
     went: set[tuple[str, str]] = field(default_factory=set)
+    # Of an erasure: the versions that had its record when its waiting time ended, as in `namings`.
+    holders: set[tuple[int, str]] = field(default_factory=set)
 
     @property
     def is_erasure(self) -> bool:
@@ -240,6 +261,10 @@ class Holdings:
     buckets: dict[str, Bucket] = field(default_factory=dict)
     destruction: Destruction | None = None
     erasures: list[Destruction] = field(default_factory=list)
+    # All versions that the site has had, by the step that made their bucket and their identity.
+    namings: dict[tuple[int, str], Naming] = field(default_factory=dict)
+    # The identities of versions in buckets outside the model, by name. Their step is 0.
+    models: dict[str, str] = field(default_factory=dict)
 
     def entries(self) -> Iterator[tuple[Bucket, Name, Entry]]:
         for bucket in self.buckets.values():

@@ -92,6 +92,9 @@ class S3:
         try:
             if operation == "list_dataset_versions":
                 return self._beyond_s3("GET", f"{parameters['Bucket']}?dataset=")
+            if operation == "describe_dataset":
+                path = f"{parameters['Bucket']}?dataset={parameters['Version']}&description="
+                return self._beyond_s3("GET", path)
             if operation == "preview":
                 path = f"{parameters['Bucket']}?takedown="
                 return self._beyond_s3("POST", path, parameters["Step"])

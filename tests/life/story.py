@@ -65,6 +65,7 @@ class Telling:
             if step.kind not in BEFORE_UPGRADE and not self.is_upgraded:
                 self.life.must("a", self.life.sites["a"].run("metadata raise"), "the upgrade")
                 self.is_upgraded = True
+                self.life.keeps_lineage = bool(self.life.sites["a"].option("dataset tag", "--from"))
             try:
                 step.take(self.life, *arguments)
                 self.taken.append(step.name)

@@ -19,6 +19,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     half_broken,
     histories,
     layouts,
+    lineage,
     media,
     mirrors,
     mounting,
@@ -96,6 +97,7 @@ KINDS = {
     "protection": Kind(0, ("access", "labels", "keys", "import", "directories"), every=14),
     "takedowns": Kind(0, ("erasure", "replicas", "servers"), every=23),
     "near": Kind(0, ("servers", "restarts", "disks", "drains", "recoding"), every=29),
+    "lineage": Kind(0, ("datasets", "labels", "erasure", "transfers", "media"), every=19),
 }
 # These are taken at the end of a life, in this order, for as long as one can be.
 ENDING = (
@@ -114,6 +116,8 @@ def last_step(life: Life) -> None:
     """Once all work has ended, the sites are good and have kept their records."""
     for name, hall in life.halls.items():
         upkeep.check(life, name)
+        if any(it.inputs for it in life.origins.values()):
+            lineage.show_lineage(life, name)
         if hall.readings:
             # A report is refused if a part of a trail was cut off, or lost with too many disks.
             with contextlib.suppress(Refused):

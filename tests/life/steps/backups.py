@@ -51,7 +51,9 @@ def back_up(life: Life, name: str) -> None:
     hall, people = life.halls[name], life.halls[name].people
     backup = f"day{len(hall.backups) + 1}"
     must_back_up(life, name, backup)
-    holdings = copy.deepcopy(Holdings(hall.buckets, hall.destruction, hall.erasures))
+    holdings = copy.deepcopy(
+        Holdings(hall.buckets, hall.destruction, hall.erasures, hall.namings, hall.models)
+    )
     is_destroying = hall.destruction and hall.destruction.stage != "waiting"
     state = "unknown" if is_destroying else "restorable"
     hall.backups[backup] = Backup(holdings, state, hall.reclaims, people.rules, people.changes)
@@ -219,6 +221,7 @@ def go_back(hall: Hall, saved: Holdings) -> None:
         bucket.last_confirmed, bucket.upload = None, None
         hall.all_buckets[bucket.made] = bucket
     hall.buckets, hall.destruction, hall.erasures = saved.buckets, saved.destruction, saved.erasures
+    hall.namings, hall.models = saved.namings, saved.models
     hall.readings.clear()
     hall.folder_copies.clear()
     hall.past.add("restored")

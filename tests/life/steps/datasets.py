@@ -12,6 +12,7 @@ from ..findings import Promise
 from ..ground import PROBES
 from ..judge import BucketReader
 from ..life import Life
+from ..lineage import note_copy, note_inputs
 from ..model import DATASETS, KEYS, Bucket, Dataset, Entry, Name
 from ..site import PATIENCE, Answer
 from .marks import check_absent, check_left_out, without_erased
@@ -45,8 +46,8 @@ def tag_again(life: Life, bucket: Bucket, number: int) -> None:
     accepted(life.run(bucket, f"dataset tag {bucket.url} v{number}"))
 
 
-def note_version(life: Life, bucket: Bucket, number: int) -> None:
-    identity = (BucketReader(life, bucket).datasets() or {}).get(number, "")
+def note_version(life: Life, bucket: Bucket, number: int, *stated: str) -> None:
+    identity = note_inputs(life, bucket, number, set(stated))
     bucket.datasets[number] = Dataset(identity, life.moment)
     for key, entry in bucket.view().items():
         bucket.show(Name(key, number), entry)
@@ -67,6 +68,7 @@ def forks(life: Life) -> Iterator[tuple[Bucket, int, Bucket]]:
 @step("datasets", 2, forks)
 def fork(life: Life, source: Bucket, number: int, target: Bucket) -> None:
     answer = life.run(target, f"dataset fork {source.url} v{number} {target.url}")
+    note_copy(life, source, number, target, answer.ok)
     copies = {
         key: entry.copy(life.new_write(), "named" if entry.key == "named" else "")
         for key, entry in source.view(number).items()

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from .. import contents
+from .. import contents, lineage
 from ..findings import Promise
 from ..life import Life
 from ..model import KEYS, Bucket, Destruction
@@ -261,6 +261,8 @@ def finish_destruction(life: Life, name: str) -> None:
     receipt = verified_receipt(life, name, destruction.number)
     check_receipt(life, name, destruction, receipt)
     previews.check_names_in_receipt(life, destruction, receipt)
+    if destruction.is_erasure:
+        lineage.check_receipt(life, name, destruction, receipt)
 
 
 def stage_of(life: Life, name: str) -> tuple[str, dict[str, Any]]:

@@ -7,7 +7,7 @@ from .. import contents, ground
 from ..findings import Promise
 from ..judge import MISSING, BucketReader
 from ..life import Life
-from ..model import KEYS, Bucket, Dataset, Entry, Name, State
+from ..model import KEYS, Bucket, Dataset, Entry, Name, Naming, State
 from ..s3 import Response
 from ..site import Answer
 from .datasets import check_return, differing
@@ -143,6 +143,7 @@ def add_version(
         if dataset.identity in life.hall(mirror).refused_versions:
             life.report(Promise.TRUE, STAYS_DESTROYED, f"v{number} of {mirror} is back")
         mirror.datasets[number] = dataset
+        life.hall(mirror).namings[mirror.made, dataset.identity] = Naming(mirror.level)
         install(life, mirror, number, objects, None)
         # A difference does not carry an erasure, so the mirror may show its own copy of the record.
         source = counterpart(life, mirror)

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
+from .. import lineage
 from ..findings import Promise
 from ..life import Life
 from ..model import Bucket, Destruction, Name
@@ -30,6 +31,9 @@ def note_preview(life: Life, bucket: Bucket, erasure: Destruction, rehearsed: An
     erasure.shown = names_in(rehearsed)
     entries = life.hall(bucket).entries()
     erasure.stored = {(it.made, name): entry.write for it, name, entry in entries}
+    holders = lineage.holders(life.hall(bucket), bucket, erasure.key, set(erasure.named))
+    roots = {identity for _, identity in holders}
+    lineage.check_derived(life, bucket, erasure.key, roots, lineage.derived_in(erasure.shown))
 
 
 def compare_with_steward(life: Life, bucket: Bucket, erasure: Destruction) -> None:
@@ -61,6 +65,10 @@ def compare_with_steward(life: Life, bucket: Bucket, erasure: Destruction) -> No
         life.report(Promise.TRUE, RULE, f"the preview names {leaked}, above its label")
     if going(names) != going(erasure.shown):
         life.report(Promise.TRUE, RULE, f"the steward sees {names}, operators {erasure.shown}")
+    # The way to a copy may lead through a bucket above the label.
+    holders = lineage.holders(hall, bucket, erasure.key, set(erasure.named))
+    roots = {identity for made, identity in holders if made == bucket.made}
+    lineage.check_derived(life, bucket, erasure.key, roots, lineage.derived_in(names), bucket.level)
 
 
 def gone(life: Life, site: str, erasure: Destruction) -> Iterator[tuple[Bucket, Name]]:
@@ -74,8 +82,11 @@ def gone(life: Life, site: str, erasure: Destruction) -> Iterator[tuple[Bucket, 
 
 def note_what_is_there(life: Life, site: str, erasure: Destruction) -> None:
     """Just before its waiting time ends."""
-    for bucket in life.halls[site].buckets.values():
+    hall = life.halls[site]
+    for bucket in hall.buckets.values():
         erasure.before[bucket.made] = {name: it.write for name, it in bucket.names.items()}
+        if bucket.made == erasure.made:
+            erasure.holders = lineage.holders(hall, bucket, erasure.key, set(erasure.named))
 
 
 def check_what_went(life: Life, site: str, erasure: Destruction) -> None:
