@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use types::wording::plural;
 
 #[derive(clap::Args)]
 pub(super) struct CardOption {
@@ -65,6 +66,21 @@ impl Description {
         );
         let answer = answer.with_context(|| format!("asking about {version} of {bucket}"))?;
         serde_json::from_slice(&answer).context("reading the description")
+    }
+
+    /// What follows the name of a new version, if it has inputs.
+    pub(super) fn input_summary(&self) -> String {
+        let mut text = String::new();
+        if !self.inputs.is_empty() {
+            text += &format!(
+                ", with {}",
+                plural(self.inputs.len() as u64, "input", "inputs")
+            );
+        }
+        if self.incomplete {
+            text += &format!("\n{}", inputs::INCOMPLETE);
+        }
+        text
     }
 
     pub(super) fn print(self, lineage: &Lineage, as_json: bool) -> Result<()> {

@@ -8,7 +8,7 @@ use reqwest::Method;
 use types::name::split_version;
 
 const UNVERSIONED: &str = "a run has also read data that was no version";
-const INCOMPLETE: &str =
+pub(super) const INCOMPLETE: &str =
     "NOT COMPLETE: a run's record could not be read, or there were too many inputs";
 
 #[derive(Clone, Default, clap::Args)]

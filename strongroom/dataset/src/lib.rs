@@ -344,7 +344,7 @@ pub fn run(options: Options) -> Result<()> {
             }
         }
         Action::Show { source, version } => {
-            let bucket = source.whole_bucket()?;
+            let bucket = &source.bucket;
             let description = Description::get(&client, bucket, &version)?;
             // Only a gateway that knows lineage sends a digest.
             let lineage = match description.digest {
@@ -371,7 +371,13 @@ pub fn run(options: Options) -> Result<()> {
             from,
         } => {
             let made = description::name(&client, &source, &version, (card.read()?, None), &from)?;
-            let text = format!("{version} is the read-only bucket {}", made.name);
+            let mut text = format!("{version} is the read-only bucket {}", made.name);
+            // Whoever may name a version need not be allowed to list it.
+            if !options.json
+                && let Ok(named) = Description::get(&client, &source.bucket, &version)
+            {
+                text += &named.input_summary();
+            }
             write_done(options.json, "named", &made.name, &text)
         }
         Action::Label { source, label } => {

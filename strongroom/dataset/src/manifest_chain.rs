@@ -25,14 +25,19 @@ pub(super) enum Verdict {
     Differs,
 }
 
-/// The manifests' signatures are verified already. The nearest ancestors come first.
+/// The manifests' signatures are verified already. The nearest ancestors of `version` come first. The inputs of all others
+/// are checked too, so that the order of the files cannot hide a gap.
 pub(super) fn check(version: &ListStart, kept: &[ListStart]) -> Vec<Link> {
     let mut by_identity = BTreeMap::<_, Vec<_>>::new();
-    for it in kept {
+    for it in kept.iter().chain([version]) {
         by_identity.entry(it.shown_identity()).or_default().push(it);
     }
     let (mut links, mut next, mut seen) = (Vec::new(), VecDeque::from([version]), BTreeSet::new());
-    while let Some(child) = next.pop_front() {
+    let mut others = kept.iter();
+    while let Some(child) = next.pop_front().or_else(|| others.next()) {
+        if !seen.insert(child.shown_identity()) {
+            continue;
+        }
         for input in child.description.iter().flat_map(|it| &it.inputs) {
             let identity = input.identity.to_string();
             let candidates = by_identity.get(&identity).map_or(&[][..], Vec::as_slice);
@@ -52,11 +57,7 @@ pub(super) fn check(version: &ListStart, kept: &[ListStart]) -> Vec<Link> {
                 (None, _) if candidates.is_empty() => Verdict::NoManifest,
                 (None, _) => Verdict::Differs,
             };
-            if let Some(found) = fitting
-                && seen.insert(input.identity)
-            {
-                next.push_back(found);
-            }
+            next.extend(fitting);
             links.push(Link {
                 identity,
                 name: fitting.or(candidates.first()).map(|it| it.list.clone()),
@@ -117,6 +118,8 @@ mod tests {
         let raw = version(1, "MIT", &[]);
         let clean = version(2, "", &[&raw]);
         let model = version(3, "", &[&clean]);
+        let in_another_order = check(&raw, std::slice::from_ref(&model));
+        assert_eq!(in_another_order[0].result, NoManifest);
         for (kept, expected) in [
             (vec![raw.clone(), clean.clone()], &[Verified, Verified][..]),
             (vec![clean.clone()], &[Verified, NoManifest]),

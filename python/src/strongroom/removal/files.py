@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from fnmatch import fnmatchcase
+from importlib import import_module
 from types import ModuleType
 
 from botocore.exceptions import ClientError
@@ -68,3 +70,11 @@ def format_of(key: str) -> ModuleType:
 def _is_description(key: str) -> bool:
     """A compressed file is searched, whatever its name."""
     return not names.is_compressed(key) and names.is_description(key)
+
+
+def load_libraries(keys: Iterable[str]) -> None:
+    """Arrow's allocator crashes once the thread that loaded it has ended, so no worker may."""
+    if any(key.lower().endswith(PARQUET) for key in keys):
+        # The search of such a file says what to install.
+        with suppress(ImportError):
+            import_module("pyarrow.parquet")

@@ -191,6 +191,7 @@ def _differing(one: Listing, other: Listing) -> list[str]:
 
 def _each(work: Callable[[str], T], keys: Iterable[str]) -> dict[str, T]:
     keys = list(keys)
+    files.load_libraries(keys)
     with ThreadPoolExecutor(FILES_AT_ONCE, "strongroom-removal") as threads:
         done = in_order(threads, (partial(work, key) for key in keys), 4 * FILES_AT_ONCE)
         return dict(zip(keys, done, strict=True))

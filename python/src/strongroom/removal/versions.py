@@ -55,7 +55,7 @@ class Version:
     def name_next(self) -> None:
         """It names no inputs, so it inherits those of its parent."""
         own = self._call("get_dataset_description", Version=f"v{self.number}")
-        document = {name: own[name] for name in ("card", "source") if own[name] is not None}
+        document = {"card": own["card"], "source": f"{self.name}, without some of its rows"}
         prefix = {"Prefix": self.prefix} if self.prefix else {}
         self._call("put_dataset_version", document, Version=f"v{self.next_number}", **prefix)
 

@@ -49,8 +49,10 @@ impl FoundCopies {
     /// Adds the copies to the plans of the same targets.
     pub(super) fn add_to(&self, plans: &mut Value) {
         let plans = plans.as_array_mut().into_iter().flatten();
-        for ((plan, (_, holders)), derived) in plans.zip(&self.holders).zip(&self.derived) {
-            plan["derived"] = json!(derived);
+        for ((plan, (target, holders)), derived) in plans.zip(&self.holders).zip(&self.derived) {
+            if !target.is_record() {
+                plan["derived"] = json!(derived);
+            }
             plan["copies"] = json!(holders);
             plan["unknown_copies"] = UNKNOWN_COPIES.into();
         }
