@@ -54,6 +54,8 @@ class Answer:
 class Cluster:
     peer: Cluster
     """The other site of its transfers."""
+    last_link: str
+    """The version at the end of its chain of inputs."""
 
     def __init__(self, program: Path, desk: Path, name: str) -> None:
         self.program, self.desk, self.name, self.data = program, desk, name, desk / name

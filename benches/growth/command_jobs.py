@@ -189,4 +189,11 @@ def whole_cluster(c: Cluster, turn: int) -> None:
         c.run(line, each=True)
 
 
-STORIES = [access, bucket_commands, datasets, takedowns, operation, whole_cluster]
+def lineage(c: Cluster, turn: int) -> None:
+    c.run(f"dataset show {c.last_link}", "ancestors", each=True)
+    c.run("dataset show s3://chain-0 v1", "descendants", each=True)
+    c.run(f"dataset tag s3://plain v{3000 + turn} --from chain-0--v1", "with an input")
+    c.run(f"dataset rm s3://plain v{3000 + turn}", "with an input")
+
+
+STORIES = [access, bucket_commands, datasets, lineage, takedowns, operation, whole_cluster]

@@ -35,6 +35,7 @@ NOT_RUN = {
     "It replaces a key or a certificate that the other jobs use, or starts work on all data": """
         site new-key, recovery new-key, recovery confirm, operator rm, scrub start
     """,
+    "It reads all rows, with calls that are measured": "python -m strongroom remove-rows",
     "It is a benchmark itself": "bench, bench join, bench clean",
     "It runs until it is stopped, and makes calls that are measured": "mount, console",
     "It needs PyTorch or s3fs, and makes calls that are measured": """
@@ -76,7 +77,7 @@ def package_calls() -> set[str]:
     names |= find(r"^strongroom\.([a-z]+) ", strongroom.__doc__ or "")
     methods = vars(strongroom.Client).items()
     names |= {f"Client.{name}" for name, it in methods if callable(it) and name[0] != "_"}
-    programs = find(r"(python -m strongroom \w+)", source("python/src/strongroom/__main__.py"))
+    programs = find(r"(python -m strongroom [\w-]+)", source("python/src/strongroom/__main__.py"))
     return {f"strongroom.{name}" for name in names} | programs
 
 

@@ -31,6 +31,8 @@ def package(c: Cluster, turn: int) -> None:
         for name, call in calls.items():
             with c.job(f"strongroom.Client.{name}"):
                 call()
+        with c.job("strongroom.note_input"):
+            strongroom.note_input(VERSION, client=client)
         sources: dict[str, Callable[[], Any]] = {
             "Objects": lambda: Objects(VERSION, "daily/", client=client),
             "Shards": lambda: Shards(VERSION, "shards/", client=client),

@@ -1,8 +1,9 @@
-"""What the clusters store: the data of the jobs, and five dimensions that grow beside it.
+"""What the clusters store: the data of the jobs, and six dimensions that grow beside it.
 
 corpus    keeps object versions. train/ never changes; each data set version rewrites daily/
 scraped   has the duplicates
 plain     stays small
+chain-N   their versions are one chain of inputs
 """
 
 from __future__ import annotations
@@ -84,6 +85,16 @@ def add_duplicates(cluster: Cluster, hundred: int) -> None:
     cluster.put("scraped", {f"{hundred:02}/{number:02}": PLACEHOLDER for number in range(100)})
 
 
+def add_link(cluster: Cluster, number: int) -> None:
+    """A version that is made from the one before."""
+    bucket, version = f"chain-{number // 1000}", number % 1000 + 1
+    if version == 1:
+        cluster.s3("", f"PUT /{bucket}")
+    inputs = [f"chain-{(number - 1) // 1000}--v{(number - 1) % 1000 + 1}"] if number else []
+    cluster.s3("", f"PUT /{bucket}?dataset=v{version}", json.dumps({"from": inputs}))
+    cluster.last_link = f"s3://{bucket} v{version}"
+
+
 DIMENSIONS = [
     # A bucket has at most 1000 versions.
     Dimension("versions", 90, add_version, threads=1),
@@ -91,6 +102,7 @@ DIMENSIONS = [
     Dimension("users", USERS // 10, add_users),
     Dimension("policies", 100, add_policy),
     Dimension("duplicates", 5, add_duplicates),
+    Dimension("inputs", 1000, add_link, threads=1),
 ]
 
 
