@@ -52,7 +52,8 @@ export function sets({ first = 0 }, values) {
   const shown = own.value?.slice(first, first + A_PAGE) ?? []
   const open = async () => {
     const name = values.name.trim().replace(/^s3:\/\/|\/$/g, '')
-    if (!/^[a-z\d][a-z\d.-]{1,61}[a-z\d]$/.test(name) || name.includes('..')) throw new Error('No data set can have this name.')
+    if (!/^[a-z\d][a-z\d.-]{1,61}[a-z\d]$/.test(name) || name.includes('..'))
+      throw new Error('No data set can have this name.')
     await call('label', { bucket: name })
     const [, bucket, version] = name.match(/^(.*?)(?:--(v\d+))?$/)
     go({ page: 'about', bucket, version })
