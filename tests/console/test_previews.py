@@ -259,6 +259,8 @@ def test_compare_marks_exactly_the_changed_lines(steward):
     steward.go("Compare")
     steward.press("changed 4")
     for name, (_, _, marked, said) in CHANGES.items():
+        # Back to the list. Without that, a click on the same spot may be half of a double click.
+        steward.page.mouse.wheel(0, 1)
         steward.press(f"texts/{name}")
         expect(steward.main.locator("#sides h2")).to_have_text(f"texts/{name}")
         steward.sees(said)

@@ -36,7 +36,7 @@ function guardClick(event) {
 }
 
 addEventListener('click', guardClick, { capture: true })
-for (const other of ['input', 'drop', 'hashchange']) addEventListener(other, () => (lastClick = undefined))
+for (const other of ['input', 'drop', 'hashchange', 'wheel']) addEventListener(other, () => (lastClick = undefined))
 
 /** Browsers neither remember what is typed here, nor send it to a spelling service. */
 export function field(values, name, title, { hint, choices, beside, ...more } = {}) {
