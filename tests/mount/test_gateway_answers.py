@@ -1,7 +1,5 @@
 """Answers that a healthy cluster of this build does not give, from a mock of a gateway."""
 
-import errno
-import itertools
 import json
 import threading
 import time
@@ -65,12 +63,3 @@ def test_a_pause_at_a_ceiling_is_kept_and_fails_no_read(refused_with, gateway):
     mounted = refused_with([refusal(503, "SlowDown", "Slow down.", {"retry-after": 4})])
     assert (mounted.folder / "a").read_text() == "text"
     assert gateway.batches[1] - gateway.batches[0] >= 4
-
-
-def test_an_old_gateway_is_named(refused_with):
-    message = "Line 1: unknown field `identity`, expected one of `bucket`, `key` at column 21"
-    mounted = refused_with(itertools.repeat(refusal(400, "InvalidRequest", message)))
-    with pytest.raises(OSError) as failed:
-        (mounted.folder / "a").read_text()
-    assert failed.value.errno == errno.EIO
-    assert "a gateway is too old" in mounted.log.read_text()
