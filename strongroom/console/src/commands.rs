@@ -124,7 +124,9 @@ fn run_read(cluster: &Cluster, request: &Request) -> Result<Response> {
         ("status", None) => json(&status::report(cluster)?.json()),
         ("events", count) => {
             let count = count.map_or(Ok(events::DEFAULT_COUNT), str::parse)?;
-            json(&events::to_json(&events::list(cluster, count, None)?))
+            json(&events::to_json(&events::list_with_buckets(
+                cluster, count,
+            )?))
         }
         ("jobs", None) => json(&jobs::to_json(&cluster.ask(jobs::list)?)),
         ("rebalance status", None) => json(&cluster.ask(rebalance::status)?.to_json()),

@@ -68,7 +68,7 @@ pub fn run(options: &Options) -> Result<()> {
 }
 
 /// The newest events in words for people, the newest last.
-pub fn list(cluster: &Cluster, count: u64, kind: Option<Kind>) -> Result<Vec<LoggedEvent>> {
+fn list(cluster: &Cluster, count: u64, kind: Option<Kind>) -> Result<Vec<LoggedEvent>> {
     ensure!(
         (1..=KEPT_EVENTS).contains(&count),
         "the count must be 1 to {KEPT_EVENTS}"
@@ -76,12 +76,20 @@ pub fn list(cluster: &Cluster, count: u64, kind: Option<Kind>) -> Result<Vec<Log
     let mut events = cluster.ask(async |servers: &RemoteMetadata| {
         let newest = newest(servers, count, kind).await;
         let newest = newest.context("asking for the events")?;
-        let mut events = Vec::from_iter(newest.into_iter().map(for_people));
-        name_buckets(servers, &mut events).await?;
-        Ok(events)
+        Ok(Vec::from_iter(newest.into_iter().map(for_people)))
     })?;
     events.reverse();
     Ok(events)
+}
+
+/// The same for the console. The command names no bucket, since its output goes to log collectors.
+pub fn list_with_buckets(cluster: &Cluster, count: u64) -> Result<Vec<LoggedEvent>> {
+    let events = list(cluster, count, None)?;
+    cluster.ask(async |servers: &RemoteMetadata| {
+        let mut events = events.clone();
+        name_buckets(servers, &mut events).await?;
+        Ok(events)
+    })
 }
 
 pub fn to_json(events: &[LoggedEvent]) -> Value {
