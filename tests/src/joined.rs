@@ -468,13 +468,12 @@ impl Joined {
         let config = text(&home.join(format!("{role}.toml")));
         let arguments = [role, "--config", &config];
         let Some(machine) = machine else {
-            let mut arguments = arguments.map(str::to_owned).to_vec();
+            let arguments = arguments.map(str::to_owned).to_vec();
+            let server = Server::new(&self.program, home, &self.log, arguments);
             if self.has_one_near_storage && role == "storage" && !self.storage.is_empty() {
-                // As another user, it refuses the gateway at its local socket.
-                arguments.splice(..0, ["--user".to_owned(), text(&self.program)]);
-                return Server::new(Path::new("unshare"), home, &self.log, arguments);
+                return server.under_another_user();
             }
-            return Server::new(&self.program, home, &self.log, arguments);
+            return server;
         };
         let there = self.wires().on(machine, &text(&self.program), &arguments);
         Server::new(Path::new("ip"), home, &self.log, there)

@@ -57,6 +57,15 @@ impl Server {
         }
     }
 
+    /// From the next start on, a storage server refuses gateways at its local socket, as one on another host would.
+    #[must_use]
+    pub fn under_another_user(mut self) -> Self {
+        self.arguments
+            .splice(..0, ["--user".to_owned(), text(&self.program)]);
+        self.program = "unshare".into();
+        self
+    }
+
     /// Uses another program from the next start on.
     pub fn becomes(&mut self, program: &Path) {
         program.clone_into(&mut self.program);
@@ -239,6 +248,17 @@ impl Processes {
         };
         cluster.make(usize::from(data + parity))?;
         Ok(cluster)
+    }
+
+    /// Restarts the storage servers so that the gateway reaches them only by their cables.
+    pub fn use_only_cables(&mut self) -> Result<()> {
+        for (index, mut server) in std::mem::take(&mut self.storage).into_iter().enumerate() {
+            server.stop()?;
+            self.storage.push(server.under_another_user());
+            self.start_storage(index)?;
+        }
+        self.gateway.stop()?;
+        self.start_gateway()
     }
 
     fn make(&mut self, nodes: usize) -> Result<()> {

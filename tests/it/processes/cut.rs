@@ -120,6 +120,7 @@ enum Lacks {
 /// the server is used again and its missing shards are repaired. Then other servers may fail.
 async fn outlives_a_cut(name: &str, (data, parity): (u8, u8), lacks: Lacks) {
     let mut cluster = Processes::start(name, data, parity).unwrap();
+    cluster.use_only_cables().unwrap();
     let client = client(&cluster);
     make_bucket(&client, "processes").await;
     for length in READ {

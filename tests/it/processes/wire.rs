@@ -16,6 +16,7 @@ const READERS: usize = 4;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn storage_servers_send_each_byte_once() {
     let mut cluster = Processes::start("wire", 2, 1).unwrap();
+    cluster.use_only_cables().unwrap();
     cluster.gateway.stop().unwrap();
     cluster.gateway.set("STRONGROOM_READ_CACHE_MIB", "0");
     cluster.gateway.start().unwrap();
