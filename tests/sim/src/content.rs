@@ -4,6 +4,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use strongroom_tests::Dice;
+use types::Attributes;
 
 /// A version with data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +27,15 @@ impl Content {
 
     pub(crate) fn etag(&self) -> String {
         format!("{}-{}-{}", self.number, self.bytes_of, self.length)
+    }
+
+    /// With a digest, as real objects have. Without one, a takedown could not tell it from a record of its length.
+    pub(crate) fn attributes(&self) -> Attributes {
+        Attributes {
+            etag: self.etag(),
+            declared_sha256: Some(format!("{:032x}{:032x}", self.bytes_of, self.length)),
+            ..Attributes::default()
+        }
     }
 
     /// # Panics

@@ -185,10 +185,7 @@ impl Worker {
             }
             upload.write(bytes.slice(at..end)).await?;
         }
-        let attributes = Attributes {
-            etag: content.etag(),
-            ..Attributes::default()
-        };
+        let attributes = content.attributes();
         let condition = match only {
             Only::Always => WriteCondition::default(),
             Only::Absent => WriteCondition {

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_tests::Dice;
-use types::{Attributes, BucketId, Label, ObjectKey, TenantId, VersionId};
+use types::{BucketId, Label, ObjectKey, TenantId, VersionId};
 
 /// Inline, in one shard, and long enough for a copy by reference.
 const SIZES: [u64; 4] = [100, 5000, 70_000, 300_000];
@@ -273,7 +273,7 @@ impl Steward {
                 source.clone(),
                 bucket,
                 key.clone(),
-                attributes(content),
+                content.attributes(),
                 Tags::default(),
                 ObjectLock::default(),
                 WriteCondition::default(),
@@ -301,7 +301,7 @@ impl Steward {
         upload.write(self.worker.contents.of(content)).await?;
         tokio::time::sleep(pause).await;
         let condition = WriteCondition::default();
-        (upload.finish(attributes(content), Tags::default(), condition)).await
+        (upload.finish(content.attributes(), Tags::default(), condition)).await
     }
 
     /// Keeps the ledger. Until the answer the outcome counts as unknown, since the gateway may be killed.
@@ -400,11 +400,4 @@ impl Steward {
 
 fn failed(error: impl std::fmt::Debug) -> String {
     format!("{error:?}")
-}
-
-fn attributes(content: Content) -> Attributes {
-    Attributes {
-        etag: content.etag(),
-        ..Attributes::default()
-    }
 }
