@@ -184,6 +184,35 @@ async fn later_versions_of_a_fork_name_its_original() {
     assert_eq!(names, ["fork--v1", "fork--v2", "fork--v3"]);
 }
 
+/// An expired state of replication is remembered only for what was made from it. A higher version must not show by that.
+/// Method: a run at the lower label names the state after its removal, with and without a higher version of it.
+#[tokio::test]
+async fn a_higher_version_keeps_no_state_for_lower_readers() {
+    let mut seen = Vec::new();
+    for has_higher in [false, true] {
+        let world = World::new().await;
+        done(&world, ask("PUT", "/raw")).await;
+        let state = answer(&world, tag("raw", "v4000000001", &[])).await;
+        if has_higher {
+            derive(&world, HIGH_KEY, "secret", &["raw--v4000000001"]).await;
+        }
+        done(
+            &world,
+            ask("DELETE", "/raw").query("dataset", "v4000000001"),
+        )
+        .await;
+        let record = json!({ "inputs": [state["identity"]] }).to_string();
+        done(&world, ask("PUT", "/model")).await;
+        done(&world, ask("PUT", "/model/.srinputs").body(record)).await;
+        done(&world, tag("model", "v1", &[])).await;
+        let below = about(&world, ACCESS_KEY, "raw", "", "lineage").await;
+        seen.push(column(&below["descendants"], "name"));
+        let above = about(&world, HIGH_KEY, "raw", "", "lineage").await;
+        assert_eq!(above.to_string().contains("secret--v1"), has_higher);
+    }
+    assert_eq!(seen[0], seen[1]);
+}
+
 /// Inputs are refused below their feature level. Versions from then can be inputs afterwards.
 #[tokio::test]
 async fn versions_from_before_the_level_have_descendants() {

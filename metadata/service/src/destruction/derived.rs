@@ -21,7 +21,7 @@ impl Destructions {
         erased: Vec<(BucketId, u64)>,
     ) -> Result<Vec<DerivedVersion>, MetadataError> {
         let read = move |store: &Store| {
-            let mut holders = Holders::default();
+            let mut holders = Holders::for_reader(reader.clone());
             for (key, version) in &stored {
                 holders.add_stored(store, key, *version)?;
             }
@@ -79,7 +79,8 @@ impl Destructions {
         else {
             return Ok(Vec::new());
         };
-        let read = move |store: &Store| derived_versions(store, None, identities_of(store, id)?);
+        let read =
+            move |store: &Store| derived_versions(store, None, identities_of(store, None, id)?);
         self.core.read(read).await
     }
 }

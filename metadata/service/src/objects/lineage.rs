@@ -191,7 +191,7 @@ fn find_relatives(
             lineage::ancestors(store, &reader, &inputs, &mut each)?;
         }
         Relation::Descendants => {
-            let roots = lineage::identities_of(store, id)?;
+            let roots = lineage::identities_of(store, Some(&reader), id)?;
             lineage::descendants(store, Some(&reader), roots, &mut each)?;
         }
     }

@@ -163,11 +163,12 @@ pub fn derived_versions(
 /// When the store is broken.
 pub fn identities_of(
     rows: &impl Rows,
+    reader: Option<&Reader>,
     id: BucketId,
 ) -> Result<BTreeSet<DatasetIdentity>, StoreError> {
     Ok(match find_dataset(rows, id)? {
         Some(found) => [found.dataset.shown_identity()].into(),
-        None => VersionHistory::read(rows, id)?
+        None => VersionHistory::read(rows, reader, id)?
             .0
             .iter()
             .map(|it| it.1.identity)
@@ -258,12 +259,20 @@ fn prefixes_of(
 /// Collects the data set versions that have or had some object versions.
 #[derive(Default)]
 pub struct Holders {
+    reader: Option<Reader>,
     histories: BTreeMap<BucketId, VersionHistory>,
     /// Each with its bucket, and the number of those object versions.
     pub found: BTreeMap<(BucketId, DatasetIdentity), u64>,
 }
 
 impl Holders {
+    pub fn for_reader(reader: Option<Reader>) -> Self {
+        Self {
+            reader,
+            ..Self::default()
+        }
+    }
+
     /// Adds those of an object version that is still stored.
     ///
     /// # Errors
@@ -309,7 +318,9 @@ impl Holders {
     ) -> Result<(), StoreError> {
         let history = match self.histories.entry(bucket) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(VersionHistory::read(rows, bucket)?),
+            Entry::Vacant(new) => {
+                new.insert(VersionHistory::read(rows, self.reader.as_ref(), bucket)?)
+            }
         };
         for revisions in &span.revisions {
             let first = history.0.partition_point(|it| it.0 < revisions.start);
@@ -327,9 +338,23 @@ impl Holders {
 }
 
 impl VersionHistory {
-    fn read(rows: &impl Rows, bucket: BucketId) -> Result<Self, StoreError> {
-        let all = VERSION_HISTORY.entries(rows, &bucket.bytes());
-        let all = all.map(|row| row.map(|((_, revision), it)| (revision, it)));
-        all.collect::<Result<_, _>>().map(Self)
+    fn read(
+        rows: &impl Rows,
+        reader: Option<&Reader>,
+        bucket: BucketId,
+    ) -> Result<Self, StoreError> {
+        let mut all = Vec::new();
+        for row in VERSION_HISTORY.entries(rows, &bucket.bytes()) {
+            let ((_, revision), version) = row?;
+            let edges = &version.kept_for;
+            if edges.is_empty()
+                || edges
+                    .iter()
+                    .any(|it| Reader::sees(reader, it.tenant, &it.label))
+            {
+                all.push((revision, version));
+            }
+        }
+        Ok(Self(all))
     }
 }

@@ -27,6 +27,9 @@ pub struct HistoryRow {
     pub identity: DatasetIdentity,
     /// The [digest](prefix_digest) of its prefix.
     pub prefix: Option<u32>,
+    /// Of a state of replication that has expired: the edges for which this row stays. It exists only for their readers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_for: Vec<DerivedRow>,
 }
 
 /// A version that was copied into a bucket.

@@ -237,6 +237,7 @@ pub(super) fn rows(golden: &mut Samples) {
     let former = HistoryRow {
         identity: IDENTITY,
         prefix: Some(7),
+        kept_for: Vec::new(),
     };
     golden.check_row("version prefix", &VERSION_PREFIXES, &(BUCKET, 6, 7), &());
     golden.check_row("version history", &VERSION_HISTORY, &(BUCKET, 72), &former);

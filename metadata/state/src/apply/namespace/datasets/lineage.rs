@@ -56,7 +56,11 @@ pub(super) fn add_version(
     VERSION_HISTORY.put(
         txn,
         &(row.source, row.revision),
-        &HistoryRow { identity, prefix },
+        &HistoryRow {
+            identity,
+            prefix,
+            kept_for: Vec::new(),
+        },
     );
     Ok(())
 }
@@ -97,19 +101,24 @@ pub(super) fn remove_version(
     }
     let identity = row.shown_identity();
     IDENTITIES.delete(txn, &(identity, id));
-    let is_passing = row.name.version_number() > Some(AUTOMATIC_VERSIONS) && row.named == 0;
-    if is_passing && !DERIVED.has_any(txn, &identity.bytes())? {
-        VERSION_HISTORY.delete(txn, &(row.source, row.revision));
-    } else {
-        VERSION_HISTORY.put(
-            txn,
-            &(id, 0),
-            &HistoryRow {
-                identity,
-                prefix: None,
-            },
-        );
+    let at = (row.source, row.revision);
+    let Some(mut history) = VERSION_HISTORY.get(txn, &at)? else {
+        return Ok(());
+    };
+    if row.name.version_number() > Some(AUTOMATIC_VERSIONS) && row.named == 0 {
+        for edge in DERIVED.scan(txn, &identity.bytes()) {
+            let (_, edge) = edge?;
+            if !history.kept_for.contains(&edge) {
+                history.kept_for.push(edge);
+            }
+        }
+        if history.kept_for.is_empty() {
+            VERSION_HISTORY.delete(txn, &at);
+            return Ok(());
+        }
+        VERSION_HISTORY.put(txn, &at, &history);
     }
+    VERSION_HISTORY.put(txn, &(id, 0), &history);
     Ok(())
 }
 
