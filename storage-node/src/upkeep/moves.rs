@@ -98,32 +98,28 @@ impl Job<UpkeepWorker> for Moves {
 /// Reports the sizes and failures of the disks. The metadata leader distributes slots accordingly.
 #[derive(Default)]
 pub(super) struct CapacityReports {
-    /// When the last report was sent, and how many shards the disks had.
-    last: Option<(Instant, u64)>,
+    /// When the last report was sent, how many disks it had, and how many shards they had.
+    last: Option<(Instant, (usize, u64))>,
 }
 
 impl Job<UpkeepWorker> for CapacityReports {
     async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
-        let shards: u64 = worker
-            .node
-            .report()
-            .await
-            .iter()
-            .map(|disk| disk.shards)
-            .sum();
-        // The last report says what is lost with a disk, so changes are reported sooner.
+        let notes = worker.node.capacity_reports();
+        let contents = notes.iter().filter_map(|note| note.content);
+        let counts = (notes.len(), contents.map(|it| it.shards).sum());
+        // Reports say that a disk is back, and what is lost with it, so changes are reported sooner.
         if self
             .last
-            .is_some_and(|(at, reported)| reported == shards && at.elapsed() < REPORT_INTERVAL)
+            .is_some_and(|(at, reported)| reported == counts && at.elapsed() < REPORT_INTERVAL)
         {
             return Ok(Outcome::NotDue);
         }
-        for notes in worker.node.capacity_reports().chunks(MAX_TASKS as usize) {
+        for notes in notes.chunks(MAX_TASKS as usize) {
             if let Err(error) = worker.upkeep.note_disks(notes.to_vec()).await {
                 turn.fail(error);
             }
         }
-        self.last = Some((Instant::now(), shards));
+        self.last = Some((Instant::now(), counts));
         Ok(Outcome::Idle)
     }
 }

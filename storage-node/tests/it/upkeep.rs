@@ -27,8 +27,9 @@ use strongroom_storage_node::{DiskDevice, Node, Stamp, VolumeLimits, WatchConfig
 use types::placement::{
     Disk, Epoch, Group, GroupMember, GroupState, GroupTable, Slot, TableUpdate,
 };
+use types::profile::DiskClass;
 use types::shard::{ChunkDescription, ShardDigest};
-use types::{BlobId, ByteCount, ChunkId, DiskId, GroupId, Profile, ShardKey, block};
+use types::{BlobId, ByteCount, ChunkId, DiskId, GroupId, NodeId, Profile, ShardKey, block};
 
 pub(crate) const GROUP: GroupId = GroupId::new(5);
 pub(crate) const SHARDS: u8 = 6;
@@ -333,12 +334,16 @@ impl World {
 
     /// A world with this many disks.
     pub(crate) async fn with(count: u8) -> Self {
+        Self::stamped_by(NODE, count).await
+    }
+
+    async fn stamped_by(node: NodeId, count: u8) -> Self {
         let mut disks = Vec::new();
         for index in 0..count {
             let sim = SimDisk::new(u64::from(index));
             let ours = Stamp {
                 cluster: CLUSTER,
-                node: NODE,
+                node,
                 disk: disk(index),
             };
             stamp::write_to(&sim, &ours).await.unwrap();
@@ -936,4 +941,26 @@ async fn rebuilding_takes_no_more_memory_than_given() {
         assert_eq!(held.now.load(Ordering::SeqCst), 0);
         worker.shutdown().await;
     }
+}
+
+/// Adopted disks open only after the first report. Even without shards they are reported with the next step, or the
+/// leader would not notice a server that keeps restarting.
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_opens_late_is_reported_at_once() {
+    let world = World::stamped_by(NodeId::new(77), SHARDS).await;
+    let worker = world.worker();
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert!(world.service.known().notes.is_empty());
+    let adopted = |index| Disk {
+        id: disk(index),
+        node: NODE,
+        class: DiskClass::Flash,
+    };
+    let disks = (0..SHARDS).map(adopted).collect();
+    let table = GroupTable { disks, ..table() };
+    world.node.update_group_table(&table);
+    world.node.check_disks().await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(world.service.known().notes.len(), usize::from(SHARDS));
+    worker.shutdown().await;
 }
