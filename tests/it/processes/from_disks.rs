@@ -245,6 +245,10 @@ impl<'h> Site<'h> {
         site.describe(None);
         hall.run(&["deploy", "apply", &site.file]);
         site.confirm_new_key(FIRST_KEY);
+        // The replaced recovery key knows the first ring key. A bucket under that makes a destruction take six hours.
+        wait_until("the second ring key is in use", SOON, || {
+            site.recovery()["keys"]["ring"] == 2
+        });
         site
     }
 
