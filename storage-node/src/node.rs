@@ -93,8 +93,9 @@ pub struct Node {
 }
 
 impl Node {
-    /// Opens all disks that can be opened, and checks them from then on. Needs a tokio runtime with timers.
-    pub async fn open(config: NodeConfig) -> Self {
+    /// Opens all disks that can be opened, and checks them from then on. `table` says which of them this server has
+    /// adopted. Needs a tokio runtime with timers.
+    pub async fn open(config: NodeConfig, table: &GroupTable) -> Self {
         let engine = config.engine;
         let locations = config.disks.into_iter();
         let locations = locations
@@ -106,7 +107,9 @@ impl Node {
             config.watch,
             locations.collect(),
         );
+        manager.update_members(table);
         let node = Self::start(manager).await;
+        node.fences.write().update(table);
         *node.disk_watcher.lock() = Some(DiskWatcher::start(Arc::clone(&node.manager)));
         node
     }

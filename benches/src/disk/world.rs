@@ -14,6 +14,7 @@ use std::time::Duration;
 use storage_node::{
     DiskDevice, DiskFolder, Node, NodeConfig, Stamp, VolumeLimits, WatchConfig, stamp,
 };
+use types::placement::GroupTable;
 use types::shard::{ChunkDescription, ShardDigest};
 use types::{BlobId, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, ShardKey, block};
 
@@ -56,7 +57,7 @@ pub(crate) async fn serve(device: Arc<dyn DiskIo>) -> Result<Node> {
 
 /// Serves a disk that has a stamp.
 pub(crate) async fn open(folder: &Path, engine: EngineChoice) -> Result<Arc<Node>> {
-    let node = Node::open(NodeConfig {
+    let config = NodeConfig {
         cluster: CLUSTER,
         node: NODE,
         disks: vec![DiskFolder {
@@ -69,8 +70,8 @@ pub(crate) async fn open(folder: &Path, engine: EngineChoice) -> Result<Arc<Node
             stall_timeout: Duration::from_secs(600),
             ..WatchConfig::default()
         },
-    });
-    let node = node.await;
+    };
+    let node = Node::open(config, &GroupTable::default()).await;
     let reports = node.report().await;
     ensure!(
         reports[0].state == messages::shard_store::DiskState::Serving,

@@ -23,6 +23,7 @@ use storage_node::{
     DiskFolder, Node, NodeConfig, ServeLimits, ShardServer, VolumeLimits, WatchConfig,
 };
 use types::block::{self, SEALED_SEGMENT_BYTES};
+use types::placement::GroupTable;
 use types::shard::{ChunkDescription, ShardDigest};
 use types::{BlobId, ChunkId, ClusterId, DiskId, Epoch, GroupId, NodeId, Profile, ShardKey};
 
@@ -79,7 +80,7 @@ pub(crate) async fn filled(folder: &Path, count: u64) -> Result<Arc<dyn ShardSto
         };
         stamp::format(&disk, &stamp).await?;
     }
-    let node = Node::open(NodeConfig {
+    let config = NodeConfig {
         cluster: CLUSTER,
         node: NODE,
         disks: vec![DiskFolder {
@@ -89,8 +90,8 @@ pub(crate) async fn filled(folder: &Path, count: u64) -> Result<Arc<dyn ShardSto
         engine: EngineChoice::Auto,
         limits: VolumeLimits::default(),
         watch: WatchConfig::default(),
-    });
-    let node = Arc::new(node.await);
+    };
+    let node = Arc::new(Node::open(config, &GroupTable::default()).await);
     let held = node.report().await[0].shards;
     let missing = stream::iter(held..count).map(|number| {
         let node = Arc::clone(&node);

@@ -11,7 +11,9 @@ use strongroom_storage_node::{
     AdmitError, DiskFolder, Node, NodeConfig, Stamp, VolumeLimits, WatchConfig,
 };
 use tempfile::TempDir;
-use types::DiskId;
+use types::placement::{Disk, GroupTable};
+use types::profile::DiskClass;
+use types::{DiskId, NodeId};
 
 pub(crate) fn id(n: u64) -> DiskId {
     DiskId::new(100 + n)
@@ -65,7 +67,7 @@ fn an_empty_folder_is_admitted() {
     run(async {
         stamp_folder(&path("0"), id(0)).await;
         let mut config = config(root.path(), 1);
-        let node = Node::open(config.clone()).await;
+        let node = Node::open(config.clone(), &GroupTable::default()).await;
         let changes = node.changes();
         let before = *changes.borrow();
         std::fs::create_dir(path("empty")).unwrap();
@@ -102,10 +104,38 @@ fn an_empty_folder_is_admitted() {
             folder: path("empty"),
             expected: Some(id(1)),
         });
-        let node = Node::open(config).await;
+        let node = Node::open(config, &GroupTable::default()).await;
         assert_eq!(state(&node, id(1)).await, Some(DiskState::Serving));
         let put = shard(id(1), 1, 5000, 0);
         assert!(read_all(&node, &put).await.unwrap() == put.payload);
+        node.shutdown().await;
+    });
+}
+
+/// An adopted disk has the stamp of another server. It serves from the start, and is not reported absent first.
+#[test]
+fn an_adopted_disk_serves_from_the_start() {
+    let root = temporary();
+    run(async {
+        for n in [0, 1] {
+            stamp_folder(&root.path().join(n.to_string()), id(n)).await;
+        }
+        let mut config = config(root.path(), 2);
+        config.node = NodeId::new(77);
+        config.watch.interval = Duration::from_secs(3600);
+        let adopted = Disk {
+            id: id(0),
+            node: config.node,
+            class: DiskClass::Flash,
+        };
+        let table = GroupTable {
+            disks: vec![adopted],
+            ..GroupTable::default()
+        };
+        let node = Node::open(config, &table).await;
+        assert_eq!(state(&node, id(0)).await, Some(DiskState::Serving));
+        let foreign = state(&node, id(1)).await;
+        assert!(matches!(foreign, Some(DiskState::Absent(_))), "{foreign:?}");
         node.shutdown().await;
     });
 }
@@ -120,7 +150,7 @@ fn a_folder_that_comes_back_is_served_at_the_next_look() {
         stamp_folder(&there, id(0)).await;
         let mut config = config(root.path(), 1);
         config.watch.interval = Duration::from_secs(3600);
-        let node = Node::open(config).await;
+        let node = Node::open(config, &GroupTable::default()).await;
         let serves = async || state(&node, id(0)).await == Some(DiskState::Serving);
         for round in 0..4 {
             std::fs::rename(&there, &aside).unwrap();
@@ -151,7 +181,7 @@ fn a_replaced_disk_is_forgotten() {
         for n in [0, 1] {
             stamp_folder(&path(&n.to_string()), id(n)).await;
         }
-        let node = Node::open(config(root.path(), 2)).await;
+        let node = Node::open(config(root.path(), 2), &GroupTable::default()).await;
         node.put(shard(id(1), 1, 5000, 0)).await.unwrap();
         let changes = node.changes();
         let before = *changes.borrow();
@@ -173,7 +203,7 @@ fn a_replaced_disk_is_forgotten() {
         std::fs::rename(path("aside"), path("1")).unwrap();
         let mut config = config(root.path(), 2);
         config.disks[1].expected = Some(id(2));
-        let node = Node::open(config).await;
+        let node = Node::open(config, &GroupTable::default()).await;
         let Some(DiskState::Absent(why)) = state(&node, id(2)).await else {
             panic!("not absent");
         };

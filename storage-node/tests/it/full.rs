@@ -17,6 +17,7 @@ use strongroom_storage_node::{
     DiskFolder, Node, NodeConfig, Stamp, VolumeLimits, WatchConfig, record, stamp,
 };
 use types::ByteCount;
+use types::placement::GroupTable;
 
 /// How long it may take until the space is back.
 const PATIENCE: Duration = Duration::from_secs(180);
@@ -56,7 +57,7 @@ impl Place {
             }
             Self::Real(folder) => folder.clone(),
         };
-        let node = Node::open(NodeConfig {
+        let config = NodeConfig {
             cluster: CLUSTER,
             node: NODE,
             disks: vec![DiskFolder {
@@ -66,8 +67,8 @@ impl Place {
             engine: EngineChoice::Auto,
             limits: VolumeLimits::default(),
             watch: WatchConfig::default(),
-        })
-        .await;
+        };
+        let node = Node::open(config, &GroupTable::default()).await;
         learn(&node, DISK, 1);
         node
     }

@@ -75,7 +75,9 @@ fn shards_come_back_by(way: Way) {
         for (n, folder) in (0..).zip(&folders) {
             format(folder.path(), id(n)).await;
         }
-        let node = way.to(Node::open(config(&folders)).await).await;
+        let node = way
+            .to(Node::open(config(&folders), &GroupTable::default()).await)
+            .await;
         let stored = join_all(puts.iter().map(|put| node.put(put.clone()))).await;
         assert!(stored.iter().all(Result::is_ok), "{stored:?}");
         for put in &puts {
@@ -86,7 +88,9 @@ fn shards_come_back_by(way: Way) {
         assert_eq!(late, Err(PutError::DiskUnavailable { disk: id(0) }));
     });
     run(async {
-        let node = way.to(Node::open(config(&folders)).await).await;
+        let node = way
+            .to(Node::open(config(&folders), &GroupTable::default()).await)
+            .await;
         assert_eq!(node.node.damage().count(), 0);
         for put in &puts {
             assert!(read_all(&*node, put).await.unwrap() == put.payload);
@@ -112,7 +116,9 @@ fn ranges_of_blocks_are_read_by(way: Way) {
     let folders = folders(1);
     run(async {
         format(folders[0].path(), id(0)).await;
-        let node = way.to(Node::open(config(&folders)).await).await;
+        let node = way
+            .to(Node::open(config(&folders), &GroupTable::default()).await)
+            .await;
         let put = shard(id(0), 1, 3 * block::SEALED_SEGMENT_BYTES + 9, 0);
         node.put(put.clone()).await.unwrap();
         let key = put.key;
@@ -156,7 +162,9 @@ fn malformed_and_stale_requests_are_refused_by(way: Way) {
     let folders = folders(1);
     run(async {
         format(folders[0].path(), id(0)).await;
-        let node = way.to(Node::open(config(&folders)).await).await;
+        let node = way
+            .to(Node::open(config(&folders), &GroupTable::default()).await)
+            .await;
         let good = shard(id(0), 1, 70_000, 0);
         let key = good.key;
         let flipped = |at: usize| {
@@ -268,7 +276,9 @@ fn a_disk_that_is_not_ours_is_absent_by(way: Way) {
         expected: Some(id(7)),
     });
     run(async {
-        let node = way.to(Node::open(config.clone()).await).await;
+        let node = way
+            .to(Node::open(config.clone(), &GroupTable::default()).await)
+            .await;
         let states = states(&*node).await;
         assert_eq!(states[0], (id(0), DiskState::Serving));
         for (n, reason) in [
@@ -311,7 +321,9 @@ fn disks_may_change_places_by(way: Way) {
     run(async {
         format(folders[0].path(), id(1)).await;
         format(folders[1].path(), id(0)).await;
-        let node = way.to(Node::open(config(&folders)).await).await;
+        let node = way
+            .to(Node::open(config(&folders), &GroupTable::default()).await)
+            .await;
         let serving = [0, 1].map(|n| (id(n), DiskState::Serving));
         assert_eq!(states(&*node).await, serving);
         node.shutdown().await;

@@ -943,8 +943,8 @@ async fn rebuilding_takes_no_more_memory_than_given() {
     }
 }
 
-/// Adopted disks open only after the first report. Even without shards they are reported with the next step, or the
-/// leader would not notice a server that keeps restarting.
+/// A disk may open after the first report. Even without shards it is reported with the next step, or the leader would
+/// not notice a server that keeps restarting.
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_opens_late_is_reported_at_once() {
     let world = World::stamped_by(NodeId::new(77), SHARDS).await;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use strongroom_storage_node::{DiskDevice, Node, ServeLimits, Stamp, WatchConfig};
+use types::placement::GroupTable;
 use types::{ByteCount, ClusterId, DiskId, NodeId};
 
 /// Waits until the storage server itself brings the disk into such a state.
@@ -120,7 +121,7 @@ fn a_lost_disk_is_noticed_and_comes_back() {
             for n in [0, 1] {
                 stamp_folder(&root.path().join(n.to_string()), id(n)).await;
             }
-            let node = Node::open(config(root.path(), 2)).await;
+            let node = Node::open(config(root.path(), 2), &GroupTable::default()).await;
             let puts = [0, 1].map(|n| shard(id(n), 1, 9000, 0));
             for put in &puts {
                 node.put(put.clone()).await.unwrap();
@@ -169,7 +170,7 @@ fn files_removed_under_a_disk_are_noticed() {
     let path = root.path().join("0");
     run(async {
         stamp_folder(&path, id(0)).await;
-        let node = Node::open(config(root.path(), 1)).await;
+        let node = Node::open(config(root.path(), 1), &GroupTable::default()).await;
         let put = shard(id(0), 1, 9000, 0);
         node.put(put.clone()).await.unwrap();
         let stamp = std::fs::read(path.join("stamp")).unwrap();

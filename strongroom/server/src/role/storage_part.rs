@@ -46,16 +46,15 @@ impl StoragePart {
         all_disks: impl FnOnce(Arc<dyn ShardStore>) -> Arc<dyn ShardStore>,
     ) -> Self {
         let StorageIdentity { cluster, node: id } = config.identity;
-        let node = Node::open(NodeConfig {
+        let node_config = NodeConfig {
             cluster,
             node: id,
             disks: config.disks,
             engine: EngineChoice::Auto,
             limits: VolumeLimits::default(),
             watch: WatchConfig::default(),
-        });
-        let node = Arc::new(node.await);
-        node.update_group_table(table);
+        };
+        let node = Arc::new(Node::open(node_config, table).await);
         for (disk, damage) in node.damage() {
             tracing::error!(%disk, ?damage, "a record is damaged; reads of its shard are rebuilt from others");
         }
