@@ -1,6 +1,6 @@
 //! A storage server on real folders, called directly and over the network.
 
-use crate::face::Way;
+use crate::face::{NodeAccess, Way};
 use crate::world::{CLUSTER, NODE, read_all, run, shard};
 use disk::EngineChoice;
 use futures::future::join_all;
@@ -51,6 +51,11 @@ fn config(folders: &[TempDir]) -> NodeConfig {
     }
 }
 
+async fn open(way: Way, config: NodeConfig) -> NodeAccess {
+    let node = Node::open(config, &GroupTable::default()).await;
+    way.to(node).await
+}
+
 async fn states(node: &dyn ShardStore) -> Vec<(DiskId, DiskState)> {
     let reports = node.report().await;
     reports.into_iter().map(|r| (r.disk, r.state)).collect()
@@ -75,9 +80,7 @@ fn shards_come_back_by(way: Way) {
         for (n, folder) in (0..).zip(&folders) {
             format(folder.path(), id(n)).await;
         }
-        let node = way
-            .to(Node::open(config(&folders), &GroupTable::default()).await)
-            .await;
+        let node = open(way, config(&folders)).await;
         let stored = join_all(puts.iter().map(|put| node.put(put.clone()))).await;
         assert!(stored.iter().all(Result::is_ok), "{stored:?}");
         for put in &puts {
@@ -88,9 +91,7 @@ fn shards_come_back_by(way: Way) {
         assert_eq!(late, Err(PutError::DiskUnavailable { disk: id(0) }));
     });
     run(async {
-        let node = way
-            .to(Node::open(config(&folders), &GroupTable::default()).await)
-            .await;
+        let node = open(way, config(&folders)).await;
         assert_eq!(node.node.damage().count(), 0);
         for put in &puts {
             assert!(read_all(&*node, put).await.unwrap() == put.payload);
@@ -116,9 +117,7 @@ fn ranges_of_blocks_are_read_by(way: Way) {
     let folders = folders(1);
     run(async {
         format(folders[0].path(), id(0)).await;
-        let node = way
-            .to(Node::open(config(&folders), &GroupTable::default()).await)
-            .await;
+        let node = open(way, config(&folders)).await;
         let put = shard(id(0), 1, 3 * block::SEALED_SEGMENT_BYTES + 9, 0);
         node.put(put.clone()).await.unwrap();
         let key = put.key;
@@ -162,9 +161,7 @@ fn malformed_and_stale_requests_are_refused_by(way: Way) {
     let folders = folders(1);
     run(async {
         format(folders[0].path(), id(0)).await;
-        let node = way
-            .to(Node::open(config(&folders), &GroupTable::default()).await)
-            .await;
+        let node = open(way, config(&folders)).await;
         let good = shard(id(0), 1, 70_000, 0);
         let key = good.key;
         let flipped = |at: usize| {
@@ -276,9 +273,7 @@ fn a_disk_that_is_not_ours_is_absent_by(way: Way) {
         expected: Some(id(7)),
     });
     run(async {
-        let node = way
-            .to(Node::open(config.clone(), &GroupTable::default()).await)
-            .await;
+        let node = open(way, config.clone()).await;
         let states = states(&*node).await;
         assert_eq!(states[0], (id(0), DiskState::Serving));
         for (n, reason) in [
@@ -321,9 +316,7 @@ fn disks_may_change_places_by(way: Way) {
     run(async {
         format(folders[0].path(), id(1)).await;
         format(folders[1].path(), id(0)).await;
-        let node = way
-            .to(Node::open(config(&folders), &GroupTable::default()).await)
-            .await;
+        let node = open(way, config(&folders)).await;
         let serving = [0, 1].map(|n| (id(n), DiskState::Serving));
         assert_eq!(states(&*node).await, serving);
         node.shutdown().await;
