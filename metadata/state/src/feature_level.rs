@@ -65,6 +65,9 @@
 //! 11      audit trails are kept on the data disks, under keys that the rows have
 //!         members are also stored by their group, and holders by their attached policy
 //!         data set versions have inputs
+//! 12      an object names the upload that made it, so that a repeated completion gets the first answer
+//!         shards stay while the newest scheduled backup names them
+//!         nothing new is made for an owner who has been removed
 //! ```
 //!
 //! The level is part of the state, with one copy in each half. A command raises it, for good. An operator raises it
@@ -77,7 +80,7 @@ use crate::store::txn::Rows;
 use crate::tables::{CLUSTER_LEVEL, NAMESPACE_LEVEL};
 
 /// The highest level that this build knows.
-pub const KNOWN: u32 = 11;
+pub const KNOWN: u32 = 12;
 /// Servers serve only from this level on, and raise older data to it. Lower levels matter only to `apply`, which must
 /// replay old logs, and to readers of stored data.
 pub const SERVED: u32 = 10;
@@ -261,6 +264,12 @@ pub const REVERSED_PAIRS: u32 = 11;
 pub const RESEALED_TRANSFERS: u32 = 11;
 /// Data set versions have inputs.
 pub const LINEAGE: u32 = 11;
+/// An object names the multipart upload that made it.
+pub const REPEATED_COMPLETIONS: u32 = 12;
+/// Shards stay while the newest complete scheduled backup names them.
+pub const HELD_SHARDS: u32 = 12;
+/// Nothing new is made for an owner who has been removed.
+pub const CHECKED_OWNERS: u32 = 12;
 
 /// The level of the cluster half.
 ///

@@ -10,11 +10,11 @@ use std::fs;
 use std::path::Path;
 
 const LIST: &str = include_str!("../feature_levels.txt");
-/// The highest level of a released version, 0.5.0. Nothing is added to it: new commands, effects and rows belong to the
+/// The highest level of a released version, 0.6.0. Nothing is added to it: new commands, effects and rows belong to the
 /// next level.
-const RELEASED: u32 = 10;
+const RELEASED: u32 = 11;
 /// How many lines of the list have a released level. It changes only together with [`RELEASED`].
-const RELEASED_LINES: usize = 443;
+const RELEASED_LINES: usize = 475;
 
 /// Every command, table and feature in the sources is in the list, and the list has nothing else.
 #[test]
