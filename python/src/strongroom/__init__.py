@@ -13,8 +13,11 @@ strongroom.torch        data sets for PyTorch
 strongroom.checkpoint   checkpoints of torch.distributed.checkpoint
 strongroom.huggingface  Hugging Face's Trainer and models, saved to the store
 strongroom.filesystem   strongroom:// for fsspec
+
+From its import on, the process refuses to make a local folder whose name is an address.
 """
 
+from strongroom import local_folders as _local_folders
 from strongroom.batch import Item, Missing
 from strongroom.buffers import Buffers
 from strongroom.client import Client, models
@@ -62,4 +65,5 @@ __all__ = [
     "note_input",
 ]
 
+_local_folders.refuse_addresses()
 _mounts.watch()

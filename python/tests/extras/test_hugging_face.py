@@ -187,12 +187,12 @@ def test_trainer_keeps_its_files_when_others_are_added(store: Store, tmp_path: P
         run(4, new_files_at_resume=True)
 
 
-def test_trainer_refuses_an_address_that_it_takes_for_a_folder(
+def test_an_address_is_not_taken_for_a_folder(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    address, dataset = Path("strongroom://plain/a"), MapDataset(Numbers(), as_input)
     with pytest.raises(ValueError, match="strongroom.huggingface.Trainer"):
-        train(address, 4, 1)
-    with pytest.raises(ValueError, match="strongroom.huggingface.Trainer"):
-        transformers.Trainer(Model(), arguments(address), train_dataset=dataset).train()
+        train(Path("strongroom://plain/a"), 4, 1)
+    with pytest.raises(ValueError, match="unencrypted local folder"):
+        Accelerator(cpu=True).save_state("s3://plain/a")
+    assert not list(tmp_path.iterdir())

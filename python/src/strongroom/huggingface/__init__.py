@@ -14,8 +14,7 @@ memory.
     with_trl     our data sets and stored models in TRL's trainers
     trainer      `Trainer` with its checkpoints in the store
 
-Importing this package imports neither Transformers nor PEFT. From then on, the process refuses to
-make a local folder whose name is an address.
+Importing this package imports neither Transformers nor PEFT.
 """
 
 from __future__ import annotations
@@ -23,15 +22,12 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING, Any
 
-from strongroom.huggingface.logs import refuse_local_folders
 from strongroom.huggingface.pretrained import from_pretrained, save_pretrained
 
 if TYPE_CHECKING:
     from strongroom.huggingface.trainer import Trainer
 
 __all__ = ["Trainer", "from_pretrained", "save_pretrained"]
-
-refuse_local_folders()
 
 
 def __getattr__(name: str) -> Any:

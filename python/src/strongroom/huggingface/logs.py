@@ -7,11 +7,9 @@ settings. So they get a folder in memory, and the package's client uploads its f
 from __future__ import annotations
 
 import re
-import sys
 import time
 import weakref
 from contextlib import ExitStack
-from functools import cache
 from pathlib import Path
 
 from strongroom.checkpoint.location import Location
@@ -60,19 +58,3 @@ class Logs:
                 self._uploaded[path] = version
         now = time.monotonic()
         self._due = now + max(SHORTEST_PAUSE, PAUSE_PER_UPLOAD * (now - began))
-
-
-@cache
-def refuse_local_folders() -> None:
-    """Programs and callbacks pass `output_dir` to `model.save_pretrained` and the like."""
-    address = re.compile(r"(^|/)(s3|strongroom):(/|$)")
-
-    def check(event: str, arguments: tuple[object, ...]) -> None:
-        if event == "os.mkdir" and address.search(str(arguments[0])):
-            raise ValueError(
-                f"an address would become the unencrypted local folder {arguments[0]}. Save with "
-                "strongroom.huggingface.Trainer.save_model() or "
-                "strongroom.huggingface.save_pretrained(model, address)"
-            )
-
-    sys.addaudithook(check)

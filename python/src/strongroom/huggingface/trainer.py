@@ -28,7 +28,7 @@ from strongroom.checkpoint.location import Location, locate
 from strongroom.client import default_client
 from strongroom.errors import DamagedCheckpointError
 from strongroom.huggingface.folder import Alone, Ranks, StoredFolder, save
-from strongroom.huggingface.logs import Logs, refuse_local_folders
+from strongroom.huggingface.logs import Logs
 from strongroom.huggingface.preemption import on_sigterm, shield_workers
 from strongroom.huggingface.pretrained import download_model
 from strongroom.huggingface.run_folder import STATE, RunFolder, is_complete
@@ -80,7 +80,6 @@ class Trainer(WithTrl):
         if args is None:
             raise ValueError("pass TrainingArguments with an output_dir such as s3://BUCKET/RUN")
         address, place = args.output_dir, locate(args.output_dir)
-        refuse_local_folders()
         for option, reason in REFUSED.items():
             if getattr(args, option, False):
                 raise ValueError(f"remove {option}=True: {reason}")

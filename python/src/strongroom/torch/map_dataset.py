@@ -10,7 +10,6 @@ import torch.utils.data
 from strongroom.inputs import process
 from strongroom.mixture import Mixture
 from strongroom.samples import Samples
-from strongroom.torch.callers import call_of
 from strongroom.torch.decoding import transformed
 from strongroom.torch.reading import as_it_is
 
@@ -31,10 +30,6 @@ class MapDataset(torch.utils.data.Dataset[T], Generic[T]):
 
     def __len__(self) -> int:
         process.share()
-        if call := call_of("transformers", "set_initial_training_values"):
-            from strongroom.torch import with_trainer
-
-            with_trainer.check_output(call.f_locals["self"])
         return len(self.samples)
 
     def __getitem__(self, index: int) -> T:
