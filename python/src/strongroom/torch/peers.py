@@ -50,6 +50,13 @@ class Peers:
         if group and not get_worker_info() and (found := with_lightning.replicas(group.world_size)):
             self.finder.replicas, self.has_replicas = found, True
 
+    def follow_framework(self, ranks_per_replica: int) -> None:
+        """For a framework whose replicas are consecutive ranks. The program's numbers stay."""
+        finder = self.finder
+        is_named = finder.rank is not None or finder.world_size is not None
+        if ranks_per_replica > 1 and not is_named and not self.has_replicas:
+            finder.ranks_per_replica, self.has_replicas = ranks_per_replica, True
+
     def can_compare(self) -> bool:
         return self.agreement.is_possible(self.ranks().world_size, self.has_replicas)
 

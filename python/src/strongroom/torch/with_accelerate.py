@@ -9,6 +9,7 @@ for gradient accumulation.
 from __future__ import annotations
 
 import itertools
+import math
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -68,6 +69,7 @@ class Preparable:
                 "the batch_size of a StreamingDataset is that of one rank: remove "
                 "split_batches=True, and divide batch_size by accelerator.num_processes"
             )
+        self.dataset._peers.follow_framework(ranks_per_replica(accelerator))
         if places_batches is None:
             places_batches = accelerator.device_placement
         device = accelerator.device if places_batches else None
@@ -95,6 +97,13 @@ class Preparable:
             yield deliver
         finally:
             gradients._remove_dataloader(self)
+
+
+def ranks_per_replica(accelerator: Any) -> int:
+    """So many consecutive ranks get the same batches from a loader of Accelerate."""
+    mesh = accelerator._prepare_device_mesh()
+    sizes = dict(zip(mesh.mesh_dim_names, mesh.shape, strict=True)) if mesh else {}
+    return int(math.prod(sizes.get(name, 1) for name in ("tp", "cp")))
 
 
 def wraps(share: Share) -> bool:

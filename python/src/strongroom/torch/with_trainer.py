@@ -19,13 +19,15 @@ from transformers import TrainerCallback
 from strongroom.cursor import Place
 from strongroom.torch.callers import call_of
 from strongroom.torch.loader import DataLoader
+from strongroom.torch.streaming import StreamingDataset
+from strongroom.torch.with_accelerate import ranks_per_replica
 
 KEY = "strongroom.torch.DataLoader"
 """In `stateful_callbacks` of `trainer_state.json`."""
 
 
 def attach(trainer: Any, loader: DataLoader) -> None:
-    check_output(trainer)
+    follow_mesh(trainer, loader.dataset)
     callbacks = trainer.callback_handler.callbacks
     if not any(isinstance(each, LoaderCallback) for each in callbacks):
         # Another callback may save at the end of a step, and needs the state of that step.
@@ -40,13 +42,10 @@ def attach(trainer: Any, loader: DataLoader) -> None:
             own.loaded = loader
 
 
-def check_output(trainer: Any) -> None:
-    address = str(trainer.args.output_dir)
-    if address.startswith(("strongroom:/", "s3:/")) and not hasattr(trainer, "saves_to_store"):
-        raise ValueError(
-            f"output_dir={address!r}: this Trainer would write the weights unencrypted into a "
-            "local folder of that name. Use strongroom.huggingface.Trainer"
-        )
+def follow_mesh(trainer: Any, dataset: StreamingDataset[Any]) -> None:
+    # DeepSpeed makes its mesh only after the loader.
+    ranks = max(ranks_per_replica(trainer.accelerator), trainer.get_tp_size())
+    dataset._peers.follow_framework(ranks)
 
 
 class LoaderCallback(TrainerCallback):
