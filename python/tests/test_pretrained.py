@@ -17,6 +17,8 @@ from strongroom import Client, DamagedCheckpointError
 from strongroom.checkpoint.location import locate
 from strongroom.huggingface import from_pretrained, save_pretrained, scratch
 from strongroom.huggingface.folder import MANIFEST, StoredFolder
+from strongroom.huggingface.run_folder import RunFolder
+from strongroom.outage import Outage
 
 ADDRESS = "s3://runs/a"
 
@@ -24,6 +26,7 @@ ADDRESS = "s3://runs/a"
 class Model(dict[str, str]):
     def save_pretrained(self, folder: str) -> None:
         for name, text in self.items():
+            Path(folder, name).parent.mkdir(exist_ok=True)
             Path(folder, name).write_text(text)
 
     @classmethod
@@ -152,7 +155,91 @@ def test_a_refused_deletion_loses_no_model(store: Store, caplog: pytest.LogCaptu
     assert set(store.objects) == {f"runs/a/{name}" for name in (*NEW, MANIFEST, ".srinputs")}
 
 
-def test_an_address_never_becomes_a_local_folder(tmp_path: Path) -> None:
-    program = f"import os, strongroom.huggingface; os.makedirs('{ADDRESS}')"
+@pytest.mark.parametrize("path", [ADDRESS, ADDRESS.encode(), "strongroom://runs"])
+def test_an_address_never_becomes_a_local_folder(tmp_path: Path, path: str | bytes) -> None:
+    program = f"import os, strongroom; os.makedirs({path!r})"
     done = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, capture_output=True)
     assert b"unencrypted local folder" in done.stderr and not list(tmp_path.iterdir())
+
+
+def adapter(base: str | None) -> Model:
+    config = json.dumps({"base_model_name_or_path": base})
+    return Model({"adapter_config.json": config, "adapter_model.safetensors": "adapter"})
+
+
+def shards(ranks: int) -> list[str]:
+    return [f"shard-0000{it + 1}-model-00001-of-00001.safetensors" for it in range(ranks)]
+
+
+HALF = ["model.fp16-00001-of-00001.safetensors", "model.safetensors.index.fp16.json"]
+
+
+@pytest.mark.parametrize(
+    ("outdated", "kept", "saved"),
+    [
+        (list(adapter(None)), ["other/adapter_config.json"], list(OLD)),
+        (list(adapter(None)), [], shards(1)),
+        (shards(4), [], shards(2)),
+        (shards(2), [], list(OLD)),
+        (["model.safetensors", "pytorch_model.bin", *HALF], ["head.safetensors"], shards(2)),
+        (HALF, ["model.safetensors"], ["model.fp16.safetensors"]),
+        (["a/model.safetensors"], ["model.safetensors"], ["a/pytorch_model.bin"]),
+        (["added_tokens.json", "chat_template.jinja"], list(OLD), ["tokenizer_config.json"]),
+        ([], ["processor_config.json", "chat_template.jinja"], ["tokenizer_config.json"]),
+        ([], list(adapter(None)), ["config.json"]),
+    ],
+)
+def test_a_save_leaves_no_file_that_would_be_loaded_with_it(
+    store: Store, outdated: list[str], kept: list[str], saved: list[str]
+) -> None:
+    for name in (*outdated, *kept):
+        store.put("runs", f"a/{name}", b"old")
+    save_pretrained(Model(dict.fromkeys(saved, "new")), ADDRESS)
+    wanted = {f"runs/a/{name}" for name in (*kept, *saved, MANIFEST, ".srinputs")}
+    assert set(store.objects) == wanted
+
+
+def test_an_adapter_is_saved_beside_no_other_model_than_its_base(store: Store) -> None:
+    save_pretrained(OLD, ADDRESS)
+    before = dict(store.objects)
+    for base in ("s3://runs/base", "hub/base"):
+        with pytest.raises(FileExistsError, match=f"in place of the adapter's base model {base}"):
+            save_pretrained(adapter(base), ADDRESS)
+    assert store.objects == before
+    for own in (adapter("strongroom://runs/a/"), adapter(None)):
+        save_pretrained(own, ADDRESS)
+        assert loaded() == OLD | own
+
+
+@pytest.mark.parametrize("refusal", [(403, "AccessDenied"), (503, "SlowDown"), (500, "Internal")])
+def test_no_failed_request_makes_a_model_absent(
+    store: Store, monkeypatch: pytest.MonkeyPatch, refusal: tuple[int, str]
+) -> None:
+    """Method: the store fails from each request of a resume and a load on, in turn."""
+    monkeypatch.setenv("AWS_MAX_ATTEMPTS", "1")
+    monkeypatch.setattr(Outage, "wait", give_up)
+    store.page = 1000
+    save_pretrained(Model(OLD | {"trainer_state.json": "{}"}), f"{ADDRESS}/checkpoint-2")
+    for good in itertools.count():
+        seen = itertools.count()
+        store.intercept = lambda *_: refusal if next(seen) >= good else None  # noqa: B023
+        try:
+            assert RunFolder(Client(), locate(ADDRESS)).find_newest() == 2
+            assert OLD.items() <= from_pretrained(Model, f"{ADDRESS}/checkpoint-2").items()
+        except (OSError, ClientError) as error:
+            assert not isinstance(error, (FileNotFoundError, DamagedCheckpointError))
+        else:
+            break
+    assert good > 5
+
+
+def give_up(_: Outage, error: Exception, *__: object) -> None:
+    raise error
+
+
+@pytest.mark.parametrize("name", [MANIFEST, "model.safetensors"])
+def test_a_model_that_may_not_be_read_is_not_absent(store: Store, name: str) -> None:
+    save_pretrained(OLD, ADDRESS)
+    store.withheld.add(f"runs/a/{name}")
+    with pytest.raises(OSError, match=f"{name} cannot be read"):
+        loaded()

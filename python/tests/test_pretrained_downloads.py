@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import copy
+import pickle
 import subprocess
 import sys
 import threading
@@ -69,6 +71,29 @@ def test_a_class_of_the_program_gets_the_weights_that_it_has_saved(
         store.put("runs", f"a/{file}", b"{}")
     base = type("Base", (Pipeline,), {"__module__": module})
     assert from_pretrained(type(name, (base,), {"__module__": "__main__"}), ADDRESS) == saved
+
+
+class Lazy:
+    """As a tokenizer that has a file of SentencePiece."""
+
+    def __init__(self, folder: str, file: Any) -> None:
+        self.name_or_path, self.files = folder, {"vocabulary": [file]}
+
+    @classmethod
+    def from_pretrained(cls, folder: str, kind: Any) -> Lazy:
+        return cls(folder, kind(f"{folder}/spiece.model"))
+
+
+@pytest.mark.parametrize("kind", [str, Path])
+def test_a_download_lasts_as_long_as_a_path_to_it(store: Store, kind: Any) -> None:
+    store.put("runs", "a/spiece.model", b"words")
+    loaded = from_pretrained(Lazy, ADDRESS, kind=kind)
+    if kind is str:
+        loaded = copy.deepcopy(loaded)
+    file = Path(*pickle.loads(pickle.dumps(loaded)).files["vocabulary"])
+    assert loaded.name_or_path == ADDRESS and file.read_text() == "words"
+    del loaded
+    assert not file.exists()
 
 
 RANK = """

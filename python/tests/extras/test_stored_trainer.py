@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import signal
+import uuid
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
@@ -15,9 +17,11 @@ from counting import Numbers, numbers, order
 from fake import Store
 from test_hugging_face import Model, as_input, fresh_accelerate  # noqa: F401
 
+from strongroom import Client
 from strongroom.errors import DamagedCheckpointError
 from strongroom.huggingface import Trainer, from_pretrained, save_pretrained
 from strongroom.huggingface.folder import MANIFEST
+from strongroom.huggingface.scratch import PREFIX, scratch_folder
 from strongroom.torch import MapDataset
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -106,6 +110,28 @@ def test_a_model_replaces_one_with_other_shards() -> None:
         found = from_pretrained(transformers.AutoModelForCausalLM, "s3://runs/a")
         torch.testing.assert_close(found.state_dict(), model.state_dict(), rtol=0, atol=0)
         assert found.name_or_path == "s3://runs/a"
+
+
+def test_only_an_offloaded_model_keeps_its_download() -> None:
+    def kept() -> set[Path]:
+        gc.collect()
+        return set(Path("/dev/shm").glob(f"{PREFIX}*/*/{marker}"))
+
+    config = transformers.GPT2Config(vocab_size=50, n_positions=8, n_embd=8, n_layer=1, n_head=1)
+    model, tokens = transformers.GPT2LMHeadModel(config).eval(), torch.tensor([[1, 2]])
+    save_pretrained(model, "s3://runs/a")
+    Client().s3.put_object(Bucket="runs", Key=f"a/{(marker := uuid.uuid4().hex)}", Body=b"")
+    found = from_pretrained(transformers.AutoModelForCausalLM, "s3://runs/a")
+    assert not kept()
+    places = dict.fromkeys(
+        ["lm_head", *(f"transformer.{it}" for it in ("wte", "wpe", "ln_f"))], "cpu"
+    )
+    with scratch_folder() as spare:
+        options = {"device_map": places | {"transformer.h": "disk"}, "offload_folder": str(spare)}
+        found = from_pretrained(transformers.AutoModelForCausalLM, "s3://runs/a", **options)
+        torch.testing.assert_close(found(tokens).logits, model(tokens).logits)
+    del found
+    assert not kept()
 
 
 def test_a_checkpoint_that_fewer_ranks_save_again_is_complete(store: Store) -> None:

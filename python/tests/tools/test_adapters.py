@@ -193,3 +193,11 @@ def test_an_adapter_names_the_inputs_of_its_base(store: Store, tmp_path: Path) -
     assert noted() == record(A, B)
     from_pretrained(peft.PeftModel, Auto.from_pretrained(tmp_path), ADAPTER)
     assert noted() == record(A, B, unversioned=True), "this base is from elsewhere"
+
+
+def test_a_merged_model_replaces_its_adapter() -> None:
+    new_base()
+    tuned = adapt(from_pretrained(Auto, BASE), 50)
+    save_pretrained(tuned, ADAPTER)
+    save_pretrained(merged := tuned.merge_and_unload(), ADAPTER)
+    torch.testing.assert_close(logits(from_pretrained(Auto, ADAPTER)), logits(merged))

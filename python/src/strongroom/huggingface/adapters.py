@@ -41,7 +41,12 @@ def named_base(model_class: Any, folder: Path) -> str | None:
     # Transformers prefers a whole model beside the adapter.
     if not hasattr(model_class, "_target_peft_class") and (folder / "config.json").exists():
         return None
-    return str(json.loads((folder / CONFIG).read_text()).get("base_model_name_or_path"))
+    return str(base_name(folder))
+
+
+def base_name(folder: Path) -> str | None:
+    name: str | None = json.loads((folder / CONFIG).read_text()).get("base_model_name_or_path")
+    return name
 
 
 def load_with_base(

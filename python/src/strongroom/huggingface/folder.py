@@ -21,29 +21,29 @@ import json
 import logging
 import re
 import uuid
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import ExitStack
 from functools import reduce
 from pathlib import Path, PurePosixPath
-from typing import Any, Protocol, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 
 from botocore.exceptions import ClientError
 
 from strongroom.batch import Item
 from strongroom.checkpoint import REQUEST_BYTES, REQUESTS
 from strongroom.checkpoint.cleanup import delete
-from strongroom.checkpoint.location import METADATA, MODEL_MANIFEST, Location
+from strongroom.checkpoint.location import METADATA, MODEL_MANIFEST, Location, locate
 from strongroom.client import Client
 from strongroom.crc import crc32
-from strongroom.errors import DamagedCheckpointError
-from strongroom.huggingface import selection
+from strongroom.errors import DamagedCheckpointError, ErasedError, MissingItemError
+from strongroom.huggingface import adapters, replacement, selection
+from strongroom.huggingface.ranks import Ranks
 from strongroom.inputs import process
 from strongroom.inputs import stored as records
 from strongroom.inputs.record import NAME, UNVERSIONED, Record, is_record
 from strongroom.outage import status
 from strongroom.upload import upload_file
 
-T = TypeVar("T")
 Files: TypeAlias = dict[str, Any]
 """By name: `[object, CRC-32]`, or `None` for a name that does not count."""
 
@@ -51,28 +51,8 @@ MANIFEST = MODEL_MANIFEST
 OWN = ".strongroom/"
 CHECKPOINT = re.compile(r"checkpoint-(\d+)/")
 OPENED_FIRST = {"config.json", "adapter_config.json", "model_index.json", "trainer_state.json"}
-WEIGHTS = re.compile(r"(.*model)(-\d+-of-\d+)?\.(safetensors|bin)(\.index\.json)?")
 
 _log = logging.getLogger(__name__)
-
-
-class Ranks(Protocol):
-    rank: int
-
-    def each(self, task: Callable[[], T]) -> list[T]:
-        """Runs a task on every rank. All ranks get all results, or all ranks fail."""
-
-    def first(self, task: Callable[[], T]) -> T:
-        found: list[Any] = self.each(lambda: None if self.rank else task())
-        result: T = found[0]
-        return result
-
-
-class Alone(Ranks):
-    rank = 0
-
-    def each(self, task: Callable[[], T]) -> list[T]:
-        return [task()]
 
 
 class StoredFolder:
@@ -90,7 +70,7 @@ class StoredFolder:
         self._manifest: Files = {}
         self._tag = self._listed.get(MANIFEST, {}).get("ETag")
         if self._tag:
-            [content] = client.get(place.bucket, [self._item(MANIFEST)])
+            [content] = self._read([self._item(MANIFEST)])
             self._manifest = json.loads(content)["files"]
         names = (name for name in self._listed if not (OWN in name or is_record(name)))
         plain: Files = {name: [name, None] for name in names}
@@ -109,7 +89,7 @@ class StoredFolder:
             items = [self._item(stored, span) for span in spans]
             (local / name).parent.mkdir(parents=True, exist_ok=True)
             with (local / name).open("wb") as file:
-                for piece in self._client.stream(self.place.bucket, items, read_ahead=REQUESTS):
+                for piece in self._read(items, read_ahead=REQUESTS):
                     crc = crc32(piece, crc)
                     file.write(piece)
             if wanted not in (None, crc):
@@ -130,15 +110,11 @@ class StoredFolder:
         self._delete([MANIFEST])
 
     def outdated_by(self, names: Collection[str]) -> set[str]:
-        """These names, and weights in another number of shards, which would be loaded instead."""
-        models = {it.group(1, 3) for it in map(WEIGHTS.fullmatch, names) if it}
-        # Transformers prefers model.safetensors to pytorch_model.bin.
-        models |= {(stem.removeprefix("pytorch_"), "safetensors") for stem, _ in models}
-        weights = map(WEIGHTS.fullmatch, self.files | self._manifest)
+        """These names, and the stored files that would be loaded with them or in their place."""
         # A checkpoint that fewer ranks save again must not wait for a lost file of another rank.
         is_checkpoint = "trainer_state.json" in names and CHECKPOINT.match(f"{self.place.name}/")
         lost = self.lacking if is_checkpoint else []
-        return {*names, *lost, *(it[0] for it in weights if it and it.group(1, 3) in models)}
+        return {*names, *lost, *replacement.outdated(self.files | self._manifest, names)}
 
     def note_loaded(self, subfolder: str = "") -> None:
         """The run loads this folder. A subfolder may have a record of its own."""
@@ -161,13 +137,14 @@ class StoredFolder:
     def begin(self, names: Collection[str], copies: Files) -> None:
         hidden = self.outdated_by(names) - copies.keys()
         self._publish(dict.fromkeys(hidden) | copies)
-        first, outdated = OPENED_FIRST.intersection(names, self._listed), hidden & set(self._listed)
+        outdated = hidden & set(self._listed)
+        first = OPENED_FIRST.intersection([*names, *outdated], self._listed)
         try:
             self._delete(first)
             self._delete(outdated)
         except ClientError as error:
             # Other programs would load the old weights in place of the new.
-            for name in (*first, *outdated):
+            for name in (*first, *outdated - first):
                 self._client.call("put_object", **(self.place / name).request, Body=b"")
             _log.warning("replaced files stay, empty, until a later save: %s", error)
         else:
@@ -197,8 +174,20 @@ class StoredFolder:
             if status(error) not in (404, 409, 412):
                 raise
         self._tag = self._client.call("head_object", **file.request)["ETag"]
-        if self._client.get(file.bucket, [file.key]) != [content]:
+        if list(self._read([Item(file.key)])) != [content]:
             raise FileExistsError(f"{self.place}: somebody else is saving there at the same time")
+
+    def _read(self, items: list[Item], read_ahead: int = 0) -> Iterator[bytes]:
+        """The items are known to exist. A program takes `FileNotFoundError` for "no model yet"."""
+        try:
+            yield from self._client.stream(self.place.bucket, items, read_ahead=read_ahead)
+        except ErasedError:
+            raise
+        except MissingItemError as error:
+            raise OSError(
+                f"{Location(error.bucket, error.key)} cannot be read ({error.code}): this access "
+                "key may not read it, or another job has just replaced it"
+            ) from error
 
     def _item(self, name: str, span: tuple[int, int] | None = None) -> Item:
         etag = self._listed[name]["ETag"].strip('"')
@@ -215,7 +204,7 @@ class StoredFolder:
 
 
 def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
-    """Stores the files of each rank's folder. Stored files with other names stay."""
+    """Stores the files of each rank's folder. Other stored files stay, unless they are outdated."""
     found = ranks.each(
         lambda: [str(it.relative_to(local)) for it in local.rglob("*") if it.is_file()]
     )
@@ -227,6 +216,8 @@ def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
     def replaces() -> bool:
         nonlocal folder
         folder = StoredFolder(client, place)
+        if adapters.CONFIG in owners and not replacement.has_whole_model(owners):
+            _check_base(folder, local)
         return not folder.outdated_by(owners).isdisjoint({*folder.files, *folder.contested})
 
     def upload(names: Iterable[str], prefix: str = "") -> Files:
@@ -255,6 +246,20 @@ def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
     ranks.first(begin)
     files = upload(owners.keys() - OPENED_FIRST) | upload(sorted(owners.keys() & OPENED_FIRST))
     ranks.first(finish)
+
+
+def _check_base(folder: StoredFolder, adapter: Path) -> None:
+    """Transformers takes a whole model beside an adapter for its base. That model may be the only
+    copy of its weights, so an adapter does not replace it.
+    """
+    base = adapters.base_name(adapter)
+    if not base or not replacement.has_whole_model(folder.files):
+        return
+    if not (adapters.ADDRESS.match(base) and locate(base) == folder.place):
+        raise FileExistsError(
+            f"{folder.place} has a whole model, which would be loaded in place of the adapter's "
+            f"base model {base}. Save the adapter to another folder"
+        )
 
 
 def _is_weights(name: str) -> bool:

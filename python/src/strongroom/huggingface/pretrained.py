@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
 from typing import Any
 
 from strongroom.checkpoint.location import locate
 from strongroom.client import default_client
-from strongroom.huggingface import adapters
-from strongroom.huggingface.folder import Alone, StoredFolder, save
+from strongroom.huggingface import adapters, paths
+from strongroom.huggingface.folder import StoredFolder, save
+from strongroom.huggingface.ranks import ALONE, Ranks
 from strongroom.huggingface.scratch import scratch_folder, shared_folder
 from strongroom.huggingface.selection import is_model, needed
 from strongroom.inputs import process
@@ -21,14 +22,23 @@ from strongroom.inputs.told import note_local_model
 def save_pretrained(model: Any, address: str, **options: Any) -> None:
     """`model.save_pretrained(address, **options)`, for an address such as `s3://BUCKET/FOLDER`.
 
-    As in Transformers, only rank 0 of a process group saves, and no other rank waits for it.
+    As in Transformers, only rank 0 of a process group saves, and no other rank waits for it. With
+    `distributed_checkpoint=True`, every rank calls this and uploads its own shard.
     """
-    place, ranks = locate(address), sys.modules.get("torch.distributed")
+    place, ranks = locate(address), _all_ranks()
     process.share()
     with scratch_folder() as local:
         model.save_pretrained(str(local), **options)
-        if not (ranks and ranks.is_available() and ranks.is_initialized() and ranks.get_rank()):
-            save(default_client(), local, place, Alone())
+        if options.get("distributed_checkpoint"):
+            # Transformers 5.17 writes the shards there, and joins those that rank 0 can see.
+            if ranks.size > 1 and (local / "sharded").exists():
+                raise ValueError(
+                    f"{place} is not saved: this release of Transformers needs a folder that all "
+                    "ranks share. Upgrade Transformers, or remove distributed_checkpoint=True"
+                )
+            save(default_client(), local, place, ranks)
+        elif ranks.rank == 0:
+            save(default_client(), local, place, ALONE)
 
 
 def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
@@ -39,7 +49,8 @@ def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
     address = next((it for it in arguments if isinstance(it, str)), None)
     if address is None:
         raise TypeError("from_pretrained needs an address such as s3://BUCKET/FOLDER")
-    with _downloaded(model_class, address, options) as local:
+    with ExitStack() as download:
+        local = download.enter_context(_downloaded(model_class, address, options))
         folder = local / (options.get("subfolder") or "")
         place = address + str(folder).removeprefix(str(local))
         if arguments[0] is not address:
@@ -51,8 +62,7 @@ def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
         elif is_model(model_class) and (base := adapters.stored_base(model_class, folder)):
 
             def load_base(base_class: Any, **options: Any) -> Any:
-                with _downloaded(base_class, base, options) as files:
-                    loaded = _load(base_class, base, files, (base, *arguments[1:]), options)
+                loaded = _load_base(base_class, base, arguments[1:], options)
                 adapters.note_adapter(
                     loaded[0] if isinstance(loaded, tuple) else loaded, place, folder
                 )
@@ -61,12 +71,19 @@ def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
             return adapters.load_with_base(model_class, folder, load_base, options)
         elif is_model(model_class):
             _note_other_base(adapters.named_base(model_class, folder))
-        return _load(model_class, address, local, arguments, options)
+        return _load(model_class, address, local, arguments, options, download)
 
 
 def download_model(address: str, local: Path) -> None:
     folder = _stored(address)
     folder.download(local, folder.files.keys() - {"optimizer.pt"})
+
+
+def _all_ranks() -> Ranks:
+    dist = sys.modules.get("torch.distributed")
+    if dist and dist.is_available() and dist.is_initialized():
+        return Ranks(dist.get_rank(), dist.get_world_size())
+    return ALONE
 
 
 def _note_other_base(name: str | None) -> None:
@@ -91,30 +108,24 @@ def _downloaded(
     return shared_folder(folder.identity(names), lambda local: folder.download(local, names))
 
 
+def _load_base(model_class: Any, address: str, more: Iterable[Any], options: dict[str, Any]) -> Any:
+    with ExitStack() as download:
+        local = download.enter_context(_downloaded(model_class, address, options))
+        return _load(model_class, address, local, (address, *more), options, download)
+
+
 def _load(
-    model_class: Any, address: str, local: Path, arguments: Iterable[Any], options: dict[str, Any]
+    model_class: Any,
+    address: str,
+    local: Path,
+    arguments: Iterable[Any],
+    options: dict[str, Any],
+    download: ExitStack,
 ) -> Any:
     given = (str(local) if it is address else it for it in arguments)
     loaded = model_class.from_pretrained(*given, **options)
     # Some options add a report.
     model = loaded[0] if isinstance(loaded, tuple) else loaded
     adapters.note_base(model, address, local / (options.get("subfolder") or ""))
-    _rename(model, str(local), address)
+    paths.settle(model, str(local), address, download)
     return loaded
-
-
-def _rename(model: Any, local: str, address: str) -> None:
-    """A model and its parts note where they are from. Adapters and model cards save that."""
-    waiting, seen = [model], set()
-    while waiting:
-        part = waiting.pop()
-        if id(part) in seen:
-            continue
-        seen.add(id(part))
-        own = getattr(part, "__dict__", {})
-        for fields in (own, own.get("init_kwargs", {}), own.get("_modules", {})):
-            for name, value in fields.items():
-                if isinstance(value, str) and value.startswith(local):
-                    fields[name] = address + value.removeprefix(local)
-                elif hasattr(type(value), "save_pretrained") or hasattr(type(value), "modules"):
-                    waiting.append(value)

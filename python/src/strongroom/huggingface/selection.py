@@ -24,6 +24,8 @@ EXPORTS = r"h5|msgpack|ot|onnx|onnx_data|gguf|tflite"
 WEIGHTS = re.compile(rf".*\.(safetensors|pt|pth|ckpt|{EXPORTS})|.*model([.-].*)?\.bin")
 MODEL = re.compile(r"(pytorch_|tf_|flax_|rust_|openvino_)?(?P<model>.*model)[.-].*")
 SHARD = re.compile(r"-\d+-of-\d+")
+RANK_SHARD = re.compile(r"shard-\d+-model-\d+-of-\d+\.safetensors")
+"""What each rank writes with `distributed_checkpoint=True`."""
 INDEX = re.compile(r"\.(safetensors|bin|h5|msgpack)\.index(\.\w+)?\.json$")
 WITHOUT_WEIGHTS = re.compile(r".*(Tokenizer(Base)?|Config|Processor(Mixin)?|FeatureExtractor)")
 """Names of classes, or of their bases."""
@@ -42,7 +44,7 @@ def needed(model_class: Any, names: Collection[str], options: Mapping[str, Any])
     for name in names:
         path = PurePosixPath(name)
         if not TRAINING.fullmatch(str(path.relative_to(top) if top in path.parents else path)):
-            (weights if WEIGHTS.fullmatch(_plain(path)) else files).add(path)
+            (weights if WEIGHTS.fullmatch(unsharded(path.name)) else files).add(path)
     # A class of the program may read any file that it has saved.
     has_known_base = any(map(_is_of_hugging_face, getattr(model_class, "__mro__", ())))
     if options.get("gguf_file"):
@@ -65,7 +67,7 @@ def _in_one_format(weights: set[PurePosixPath], options: Mapping[str, Any]) -> s
     models: defaultdict[Any, defaultdict[Any, set[PurePosixPath]]]
     models = defaultdict(lambda: defaultdict(set))
     for path in weights:
-        name = _plain(path)
+        name = unsharded(path.name)
         *variants, kind = name.split(".")[1:]
         if (found := MODEL.fullmatch(name)) and kind in formats:
             variant = next((it for it in variants if it not in formats), None)
@@ -78,9 +80,9 @@ def _in_one_format(weights: set[PurePosixPath], options: Mapping[str, Any]) -> s
     return {path for ranks in models.values() for path in ranks[min(ranks)]}
 
 
-def _plain(path: PurePosixPath) -> str:
+def unsharded(name: str) -> str:
     """The name that a shard or its index would have if the model were one file."""
-    return INDEX.sub(r"\2.\1", SHARD.sub("", path.name))
+    return INDEX.sub(r"\2.\1", SHARD.sub("", name))
 
 
 def _is_of_hugging_face(model_class: Any) -> bool:

@@ -16,21 +16,21 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import torch
 import transformers
-from accelerate.utils import gather_object
 from transformers.integrations import TensorBoardCallback
 from transformers.integrations.integration_utils import default_logdir
 
 from strongroom.checkpoint.location import Location, locate
 from strongroom.client import default_client
 from strongroom.errors import DamagedCheckpointError
-from strongroom.huggingface.folder import Alone, Ranks, StoredFolder, save
+from strongroom.huggingface.folder import StoredFolder, save
 from strongroom.huggingface.logs import Logs
 from strongroom.huggingface.preemption import on_sigterm, shield_workers
 from strongroom.huggingface.pretrained import download_model
+from strongroom.huggingface.ranks import ALONE, Ranks
 from strongroom.huggingface.run_folder import STATE, RunFolder, is_complete
 from strongroom.huggingface.scratch import scratch_folder
 from strongroom.huggingface.with_trl import WithTrl
@@ -39,7 +39,6 @@ from strongroom.inputs.record import NAME, encode
 from strongroom.inputs.told import note_local_model
 from strongroom.torch import DataLoader, MapDataset, StreamingDataset
 
-T = TypeVar("T")
 KEY = "strongroom.huggingface.Trainer"
 """Of a checkpoint's record, in `stateful_callbacks` of `trainer_state.json`."""
 REFUSED = {
@@ -83,7 +82,7 @@ class Trainer(WithTrl):
         for option, reason in REFUSED.items():
             if getattr(args, option, False):
                 raise ValueError(f"remove {option}=True: {reason}")
-        self._ranks, self._client = _Group(args.process_index), default_client()
+        self._ranks, self._client = Ranks(args.process_index, args.world_size), default_client()
         self._run, self._log_files = RunFolder(self._client, place), Logs(self._client, place)
         self._downloads = ExitStack()
         with _replaced(args, "output_dir", str(self._log_files.local)):
@@ -166,7 +165,7 @@ class Trainer(WithTrl):
             if self.is_deepspeed_enabled:
                 save(self._client, local, place, self._ranks)
             elif self.is_world_process_zero():
-                save(self._client, local, place, Alone())
+                save(self._client, local, place, ALONE)
 
     def save_state(self) -> None:
         self._write_notes(super().save_state)
@@ -186,7 +185,7 @@ class Trainer(WithTrl):
                 self._download_notes(run, local, "all_results.json")
                 with _replaced(self.args, "output_dir", str(local)):
                     write(*more, **options)
-                save(self._client, local, run, Alone())
+                save(self._client, local, run, ALONE)
 
     def _download_notes(self, place: Location, local: Path, name: str) -> None:
         """The libraries add to this file if it exists. Somebody may have edited it."""
@@ -366,22 +365,6 @@ class Trainer(WithTrl):
         shared = next(it for it in self._ranks.each(lambda: own) if it.is_dir())
         self._ranks.each(lambda: download(own) if shared == own else None)
         return str(shared)
-
-
-class _Group(Ranks):
-    def __init__(self, rank: int) -> None:
-        self.rank = rank
-
-    def each(self, task: Callable[[], T]) -> list[T]:
-        try:
-            result = task()
-        except Exception as error:
-            gather_object([(None, f"rank {self.rank} has failed: {error}")])
-            raise
-        results, faults = zip(*gather_object([(result, "")]), strict=True)
-        if any(faults):
-            raise RuntimeError(next(filter(None, faults)))
-        return list(results)
 
 
 @contextmanager
