@@ -104,6 +104,21 @@ def assert_same_weights(found: Any, wanted: Any) -> None:
     torch.testing.assert_close(found.state_dict(), wanted.state_dict(), rtol=0, atol=0)
 
 
+def test_a_subclass_of_trl_may_take_other_parameters(store: Store, base: str) -> None:
+    class Distilling(trl.SFTTrainer):
+        def __init__(self, teacher: str, student: Any, settings: Any, texts: Any) -> None:
+            super().__init__(student, settings, train_dataset=texts)
+            self.teacher = teacher
+
+    class Own(Trainer, Distilling):
+        pass
+
+    texts = StreamingDataset(lines(store, rows_of("text")), 2)
+    usual = stored("text", texts, "a")
+    run = Own("teacher", usual.model, usual.args, texts)
+    assert run.train().global_step and run.teacher == "teacher"
+
+
 class Preempt(transformers.TrainerCallback):
     def on_step_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
         if state.global_step == 2:

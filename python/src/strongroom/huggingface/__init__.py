@@ -4,13 +4,18 @@ Hugging Face reads and writes only local folders. So each save and load passes t
 memory.
 
     scratch      folders in memory
+    ranks        the processes that save or load together
     folder       a stored folder that changes as a whole or not at all
     selection    the files that a class needs
     adapters     PEFT adapters whose base model is in the store
+    replacement  the stored files that a save outdates
+    paths        keeps a download while a loaded object may read it
     pretrained   saves and loads one model
     preemption   lets a rank and its workers survive SIGTERM
     logs         what libraries write below `output_dir`
     run_folder   the checkpoints of a run
+    rehearsal    tries a save before the first step
+    overrides    passes calls on to classes with other signatures
     with_trl     our data sets and stored models in TRL's trainers
     trainer      `Trainer` with its checkpoints in the store
 

@@ -56,6 +56,10 @@ def shared_folder(identity: str, fill: Callable[[Path], None]) -> Iterator[Path]
         yield files
 
 
+def no_room(memory: Path, fault: str) -> OSError:
+    return OSError(f"{memory} {fault}. Enlarge it, or set TMPDIR to a larger tmpfs")
+
+
 @contextmanager
 def _folder(name: str) -> Iterator[Path]:
     memory = _memory(PREFIX + name)
@@ -77,8 +81,7 @@ def _folder(name: str) -> Iterator[Path]:
         except Exception as error:
             # Each library reports a full file system in its own words, or in none.
             if shutil.disk_usage(memory).free < 1 << 20 or "No space left" in str(error):
-                text = f"{memory} is full. Enlarge it, or set TMPDIR to a larger tmpfs"
-                raise OSError(text) from error
+                raise no_room(memory, "is full") from error
             raise
         finally:
             # A forked process has its parent's lock.

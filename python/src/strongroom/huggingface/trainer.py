@@ -12,8 +12,8 @@ from __future__ import annotations
 import json
 import logging
 import signal
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -26,8 +26,10 @@ from transformers.integrations.integration_utils import default_logdir
 from strongroom.checkpoint.location import Location, locate
 from strongroom.client import default_client
 from strongroom.errors import DamagedCheckpointError
+from strongroom.huggingface import rehearsal
 from strongroom.huggingface.folder import StoredFolder, save
 from strongroom.huggingface.logs import Logs
+from strongroom.huggingface.overrides import Call, replaced
 from strongroom.huggingface.preemption import on_sigterm, shield_workers
 from strongroom.huggingface.pretrained import download_model
 from strongroom.huggingface.ranks import ALONE, Ranks
@@ -37,7 +39,7 @@ from strongroom.huggingface.with_trl import WithTrl
 from strongroom.inputs import process
 from strongroom.inputs.record import NAME, encode
 from strongroom.inputs.told import note_local_model
-from strongroom.torch import DataLoader, MapDataset, StreamingDataset
+from strongroom.torch import DataLoader, MapDataset, StreamingDataset, with_trainer
 
 KEY = "strongroom.huggingface.Trainer"
 """Of a checkpoint's record, in `stateful_callbacks` of `trainer_state.json`."""
@@ -62,13 +64,21 @@ class Trainer(WithTrl):
     `train_dataset` may be a `StreamingDataset`. For TRL, write `class Own(Trainer, SFTTrainer)`.
     """
 
-    saves_to_store = True
+    _start: str | None = None
+    """The run's newest checkpoint, or the one from which it has begun."""
+    _fetched: str | None = None
+    """The local folder of that checkpoint, until a step has ended."""
+    _best: str | None = None
+    _attempts = 0
+    _is_rehearsed = False
     _local_run: Path | None = None
     """Stands for `output_dir` while a checkpoint is written."""
     _saved_step = 0
     _is_preempted = False
     _epoch_is_open = False
     """The epoch of the last step has not had its `on_epoch_end`, with its evaluation."""
+    _begins_open = False
+    """The same, in the checkpoint that the run resumes from."""
     _random_state: str | None = None
     """The folder that has the random state, if that has changed since the checkpoint."""
 
@@ -85,38 +95,34 @@ class Trainer(WithTrl):
         self._ranks, self._client = Ranks(args.process_index, args.world_size), default_client()
         self._run, self._log_files = RunFolder(self._client, place), Logs(self._client, place)
         self._downloads = ExitStack()
-        with _replaced(args, "output_dir", str(self._log_files.local)):
+        with replaced(args, "output_dir", str(self._log_files.local)):
             super().__init__(*more, **options)
         # TRL may have made a copy of the arguments.
         self.args.output_dir = address
 
-    def train(
-        self,
-        resume_from_checkpoint: Any = None,
-        trial: Any = None,
-        ignore_keys_for_eval: Any = None,
-        **options: Any,
-    ) -> Any:
+    def train(self, *more: Any, **options: Any) -> Any:
         """With `resume_from_checkpoint=True`, a run without a checkpoint begins at step 0."""
-        if trial is not None:
+        call = Call(super(), "train", more, options)
+        if call["trial"] is not None:
             raise ValueError("hyperparameter_search needs a local folder: use transformers.Trainer")
-        self._is_preempted, self._random_state = False, None
+        self._is_preempted, self._attempts = False, 0
         with on_sigterm(lambda: setattr(self, "_is_preempted", True)), ExitStack() as stack:
             stack.enter_context(self._downloads)
             stack.callback(self._upload_logs)
-            folder, best = self._begin(resume_from_checkpoint)
+            self._begin(call["resume_from_checkpoint"])
+            call["resume_from_checkpoint"] = self._fetched
+            # The ranks of a node have the same access key.
+            writes = self.is_local_process_zero()
+            rehearsal.try_store(self._client, self._run.place, self._ranks, writes=writes)
+            # A stored checkpoint shows that the model can be saved, and it fills the memory now.
+            self._is_rehearsed = "://" in (self._start or "")
             self._redirect_logs()
-            handler = self.callback_handler
-            begin = partial(
-                self._resume, handler.on_train_begin, folder, best, ignore_keys_for_eval
-            )
-            stack.enter_context(_replaced(handler, "on_train_begin", begin))
-            for callback in handler.callbacks:
+            for callback in self.callback_handler.callbacks:
                 # TRL's callback saves a model below `output_dir`.
                 if any(kind.__name__ == "BEMACallback" for kind in type(callback).__mro__):
                     end = partial(self._write_notes, callback.on_train_end)
-                    stack.enter_context(_replaced(callback, "on_train_end", end))
-            result = super().train(folder, None, ignore_keys_for_eval, **options)
+                    stack.enter_context(replaced(callback, "on_train_end", end))
+            result = call.run()
             # Rank 0 may save the model alone.
             for record in set(self._ranks.each(process.current)):
                 process.note(record)
@@ -126,32 +132,35 @@ class Trainer(WithTrl):
         self._redirect_logs()
         has_completions = getattr(self, "log_completions", False)
         folder = str(self._log_files.local) if has_completions else self.args.output_dir
-        with _replaced(self.args, "output_dir", folder):
+        with replaced(self.args, "output_dir", folder):
             super().log(*more, **options)
         if not self.is_in_train:
             self._upload_logs()
         elif self.is_world_process_zero():
             self._log_files.upload_if_due()
 
-    def get_train_dataloader(self) -> Any:
+    def get_train_dataloader(self, *more: Any, **options: Any) -> Any:
         if not isinstance(self.train_dataset, StreamingDataset):
-            return super().get_train_dataloader()
+            return super().get_train_dataloader(*more, **options)
         names = ("num_workers", "pin_memory", "persistent_workers", "prefetch_factor")
-        options = {name: getattr(self.args, f"dataloader_{name}") for name in names}
+        settings = {name: getattr(self.args, f"dataloader_{name}") for name in names}
         collate = self.data_collator
         if self._trl_class():
             # TRL leaves the text beside its tokens.
             collate = self._get_collator_with_removed_columns(collate)
-        return DataLoader(self.train_dataset, collate_fn=collate, **options)
+        with_trainer.follow_mesh(self, self.train_dataset)
+        return DataLoader(self.train_dataset, collate_fn=collate, **settings)
 
-    def evaluation_loop(self, dataloader: Any, *more: Any, **options: Any) -> Any:
-        shield_workers(dataloader)
-        return super().evaluation_loop(dataloader, *more, **options)
+    def evaluation_loop(self, *more: Any, **options: Any) -> Any:
+        call = Call(super(), "evaluation_loop", more, options)
+        shield_workers(call[call.first])
+        return call.run()
 
-    def save_model(self, output_dir: Any = None, _internal_call: bool = False) -> None:
-        address = str(output_dir or self.args.output_dir)
+    def save_model(self, *more: Any, **options: Any) -> None:
+        call = Call(super(), "save_model", more, options)
+        address = str(call[call.first] or self.args.output_dir)
         if not address.startswith(("s3:", "strongroom:")):
-            super().save_model(output_dir, _internal_call)
+            call.run()
             # A checkpoint gets its record when it is stored.
             if self.args.should_save and not self._local_run:
                 Path(address, NAME).write_bytes(encode(process.of_all_ranks()))
@@ -160,15 +169,16 @@ class Trainer(WithTrl):
         with scratch_folder() as local:
             if self.is_world_process_zero() and hasattr(self.model, "peft_config"):
                 self._download_notes(place, local, "README.md")
-            super().save_model(str(local), _internal_call)
+            call[call.first] = str(local)
+            call.run()
             # Only with DeepSpeed do other ranks write. Many programs call this on rank 0 alone.
             if self.is_deepspeed_enabled:
                 save(self._client, local, place, self._ranks)
             elif self.is_world_process_zero():
                 save(self._client, local, place, ALONE)
 
-    def save_state(self) -> None:
-        self._write_notes(super().save_state)
+    def save_state(self, *more: Any, **options: Any) -> None:
+        self._write_notes(super().save_state, *more, **options)
 
     def save_metrics(self, *more: Any, **options: Any) -> None:
         self._write_notes(super().save_metrics, *more, **options)
@@ -176,14 +186,14 @@ class Trainer(WithTrl):
     def create_model_card(self, *more: Any, **options: Any) -> None:
         self._write_notes(super().create_model_card, *more, **options)
 
-    def _write_notes(self, write: Callable[..., None], *more: Any, **options: Any) -> None:
+    def _write_notes(self, write: Callable[..., None], /, *more: Any, **options: Any) -> None:
         if self.is_world_process_zero():
             run = locate(self.args.output_dir)
             with scratch_folder() as scratch:
                 # A model card takes its title from the folder's name.
                 (local := scratch / (run.name or run.bucket)).mkdir()
                 self._download_notes(run, local, "all_results.json")
-                with _replaced(self.args, "output_dir", str(local)):
+                with replaced(self.args, "output_dir", str(local)):
                     write(*more, **options)
                 save(self._client, local, run, ALONE)
 
@@ -203,8 +213,8 @@ class Trainer(WithTrl):
         if self.is_world_process_zero():
             self._log_files.upload()
 
-    def _begin(self, wanted: Any) -> tuple[str | None, str | None]:
-        """Returns the local folder to resume from, and the best checkpoint so far."""
+    def _begin(self, wanted: Any) -> None:
+        """Fetches the checkpoint to resume from, and finds the best checkpoint so far."""
         run = self._run = RunFolder(self._client, locate(self.args.output_dir))
         newest = self._ranks.first(run.find_newest)
         if wanted is True:
@@ -218,12 +228,12 @@ class Trainer(WithTrl):
         step, record = state.get("global_step", 0), state.get("stateful_callbacks", {}).get(KEY, {})
         self._ranks.first(lambda: run.begin(start, step, record))
         self._check_shape(record.get("shape"))
-        self._saved_step, self._epoch_is_open = step, record.get("epoch_is_open", False)
+        self._saved_step, self._begins_open = step, record.get("epoch_is_open", False)
         if self.is_world_process_zero():
             _log.warning("%s: training begins at step %d", run.place, step)
-        if not (start and (best := record.get("best") or state.get("best_model_checkpoint"))):
-            return folder, None
-        return folder, self._ranks.first(lambda: run.find_best(best, start, record))
+        self._start, self._fetched, self._best = start, folder, None
+        if start and (best := record.get("best") or state.get("best_model_checkpoint")):
+            self._best = self._ranks.first(lambda: run.find_best(best, start, record))
 
     def _download(self, place: Location, local: Path) -> None:
         folder = StoredFolder(self._client, place)
@@ -258,19 +268,44 @@ class Trainer(WithTrl):
                 "epoch anew"
             )
 
-    def _resume(
-        self, begin: Any, folder: str | None, best: str | None, ignored_keys: Any, *more: Any
-    ) -> Any:
+    def _inner_training_loop(self, *more: Any, **options: Any) -> Any:
+        """With `auto_find_batch_size`, `Trainer` calls this again when a GPU's memory is full."""
+        call = Call(super(), "_inner_training_loop", more, options)
+        if self._attempts and self._start:
+            if not self._fetched:
+                self._begin(self._start)
+            call["resume_from_checkpoint"] = self._fetched
+            # `Trainer` would keep the weights of later steps. The other two load them later.
+            if not (self.is_deepspeed_enabled or self.is_fsdp_enabled):
+                self._load_from_checkpoint(self._fetched)
+        self._attempts += 1
+        self._epoch_is_open, self._random_state = self._begins_open, None
+        handler = self.callback_handler
+        begin = partial(self._resume, handler.on_train_begin, call["ignore_keys_for_eval"])
+        with replaced(handler, "on_train_begin", begin):
+            return call.run()
+
+    def _rehearse(self) -> None:
+        args, save_model = self.args, None
+        further = rehearsal.trained_bytes(self.model.parameters())
+        if args.save_strategy != "no":
+            save_model = partial(self.save_model, _internal_call=True)
+            further = 0 if args.save_only_model else rehearsal.optimizer_bytes(self.optimizer)
+        self._ranks.each(lambda: rehearsal.try_memory(save_model, further * args.should_save))
+
+    def _resume(self, begin: Any, ignored_keys: Any, /, *more: Any, **options: Any) -> Any:
         """Stands for `on_train_begin` of the callbacks. Then it ends an epoch that is left over."""
-        self.state.best_model_checkpoint = best
-        self.control = begin(*more)
+        self.state.best_model_checkpoint = self._best
+        self.control = begin(*more, **options)
+        if not self._is_rehearsed:
+            self._rehearse()
+            self._is_rehearsed = True
         if self._epoch_is_open and self._ends_epoch():
             self._epoch_is_open = False
-            self._load_rng_state(folder)
+            self._load_rng_state(self._fetched)
             self.control = self.callback_handler.on_epoch_end(self.args, self.state, self.control)
-            self._maybe_log_save_evaluate(
-                self._tr_loss, None, self.model_wrapped, None, self.state.epoch, ignored_keys, None
-            )
+            usual = (self._tr_loss, None, self.model_wrapped, None, self.state.epoch, ignored_keys)
+            self._maybe_log_save_evaluate(*usual, None, learning_rate=None)
             self._random_state = str(self._downloads.enter_context(scratch_folder()))
             self._save_rng_state(self._random_state)
         return self.control
@@ -280,29 +315,31 @@ class Trainer(WithTrl):
             float(self.state.epoch).is_integer() or self.state.global_step >= self.state.max_steps
         )
 
-    def _run_epoch(self, **options: Any) -> None:
-        shield_workers(options["train_dataloader"])
+    def _run_epoch(self, *more: Any, **options: Any) -> None:
+        call = Call(super(), "_run_epoch", more, options)
+        shield_workers(call["train_dataloader"])
         # `Trainer` would add a step to a run that has ended.
         if self.state.global_step >= self.state.max_steps or self.control.should_training_stop:
             return
         if self._random_state:
-            options["resume_from_checkpoint"] = self._random_state
+            call["resume_from_checkpoint"] = self._random_state
         handler, end = self.callback_handler, self.callback_handler.on_epoch_end
 
-        def end_epoch(*more: Any) -> Any:
+        def end_epoch(*more: Any, **options: Any) -> Any:
             self._epoch_is_open = False
-            return end(*more)
+            return end(*more, **options)
 
         self._epoch_is_open = True
-        with _replaced(handler, "on_epoch_end", end_epoch):
-            super()._run_epoch(**options)
+        with replaced(handler, "on_epoch_end", end_epoch):
+            call.run()
 
     def _maybe_log_save_evaluate(self, *more: Any, **options: Any) -> None:
         """Follows each step and each epoch. Ranks may have got the signal in different steps."""
         own = torch.tensor(int(self._is_preempted), device=self.args.device)
         stops = self.accelerator.reduce(own, "sum").item()
-        # All ranks have loaded by now.
+        # All ranks have loaded by now, and a save needs the memory. A further attempt fetches anew.
         self._downloads.close()
+        self._fetched = None
         if stops and self.args.logging_strategy == "epoch" and self._ends_epoch():
             # No checkpoint has the epoch's loss.
             self.control.should_log = True
@@ -314,39 +351,42 @@ class Trainer(WithTrl):
             # After a return, the program would save these weights as its final model.
             raise SystemExit(128 + signal.SIGTERM)
 
-    def _get_output_dir(self, trial: Any) -> str:
+    def _get_output_dir(self, *_: Any, **__: Any) -> str:
         return str(self._local_run or self.args.output_dir)
 
-    def _save_checkpoint(self, model: Any, trial: Any) -> None:
+    def _save_checkpoint(self, *more: Any, **options: Any) -> None:
         state, step = self.state, self.state.global_step
         place, record = self._run.checkpoint(step), self._ranks.first(lambda: self._run.claim(step))
         record |= {"epoch_is_open": self._epoch_is_open, "shape": self._shape()}
         state.stateful_callbacks[KEY] = record
-        with scratch_folder() as local, _replaced(self, "_local_run", local):
+        with scratch_folder() as local, replaced(self, "_local_run", local):
             (local / place.name).mkdir()
-            super()._save_checkpoint(model, trial)
+            super()._save_checkpoint(*more, **options)
             if state.best_model_checkpoint == str(local / place.name):
                 state.best_model_checkpoint = str(place)
                 state.save_to_json(str(local / place.name / STATE))
             save(self._client, local / place.name, place, self._ranks)
-        self._saved_step = step
+        self._saved_step, self._start, self._fetched = step, str(place), None
         if (limit := self.args.save_total_limit or 0) > 0:
             self._ranks.first(lambda: self._run.rotate(step, state.best_model_checkpoint, limit))
         self._ranks.first(self._upload_logs)
 
-    def _load_from_checkpoint(self, resume_from_checkpoint: str, model: Any = None) -> None:
-        super()._load_from_checkpoint(resume_from_checkpoint, model)
+    def _load_from_checkpoint(self, *more: Any, **options: Any) -> None:
+        call = Call(super(), "_load_from_checkpoint", more, options)
+        call.run()
         # With a further adapter, such as DPO's reference, `Trainer` loads all but the default one.
         adapters = getattr(self.model, "peft_config", {})
-        has_default = Path(resume_from_checkpoint, "adapter_config.json").exists()
+        folder = call[call.first]
+        has_default = Path(folder, "adapter_config.json").exists()
         if has_default and len(adapters) > 1 and not self.is_fsdp_enabled:
             is_active = "default" in self.model.active_adapters
-            self.model.load_adapter(resume_from_checkpoint, "default", is_trainable=is_active)
+            self.model.load_adapter(folder, "default", is_trainable=is_active)
 
-    def _load_best_model(self) -> None:
+    def _load_best_model(self, *more: Any, **options: Any) -> None:
         best = self.state.best_model_checkpoint
+        load = partial(super()._load_best_model, *more, **options)
         if Path(best).is_dir():
-            super()._load_best_model()
+            load()
             return
         if "://" not in best or not self._ranks.first(
             lambda: is_complete(StoredFolder(self._client, locate(best)))
@@ -356,8 +396,8 @@ class Trainer(WithTrl):
                 "load_best_model_at_end=False to get the last model"
             )
         local = self._on_each_node(lambda to: download_model(best, to))
-        with _replaced(self.state, "best_model_checkpoint", local):
-            self._ranks.each(super()._load_best_model)
+        with replaced(self.state, "best_model_checkpoint", local):
+            self._ranks.each(load)
 
     def _on_each_node(self, download: Callable[[Path], None]) -> str:
         """Ranks that see the same memory share one copy."""
@@ -365,13 +405,3 @@ class Trainer(WithTrl):
         shared = next(it for it in self._ranks.each(lambda: own) if it.is_dir())
         self._ranks.each(lambda: download(own) if shared == own else None)
         return str(shared)
-
-
-@contextmanager
-def _replaced(owner: Any, name: str, value: Any) -> Iterator[None]:
-    before = getattr(owner, name)
-    setattr(owner, name, value)
-    try:
-        yield
-    finally:
-        setattr(owner, name, before)

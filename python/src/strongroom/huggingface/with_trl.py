@@ -8,7 +8,7 @@ from __future__ import annotations
 import copy
 import inspect
 import sys
-from functools import partial
+from functools import cache, partial, wraps
 from typing import Any
 
 import torch
@@ -30,20 +30,20 @@ class WithTrl(transformers.Trainer):
     """The part of `strongroom.huggingface.Trainer` that comes before TRL's class."""
 
     def __init__(self, *more: Any, **options: Any) -> None:
-        if not (kind := self._trl_class()):
-            super().__init__(*more, **options)
-            return
+        if kind := self._trl_class():
+            _wrap_init(kind)
+        super().__init__(*more, **options)
+
+    def _init_trl(self, init: Any, options: dict[str, Any], *, takes_reference: bool) -> None:
         from strongroom.huggingface.trl_samples import StandIn
 
-        names = _named_parameters(kind)[1:]
-        options = dict(**dict(zip(names[: len(more)], more, strict=True)), **options)
-        _add_stored_parts(options, takes_reference="ref_model" in names)
+        _add_stored_parts(options, takes_reference=takes_reference)
         _check_evaluation(options.get("eval_dataset"))
         for name in options.keys() & {"train_dataset", "eval_dataset"}:
             if _has_ours(options[name]):
                 _check_options(options["args"])
                 options[name] = _each(StandIn.of, options[name])
-        super().__init__(**options)
+        init(self, **options)
         # TRL does not prepare images, or samples that the program has prepared.
         self.train_dataset: Any = StandIn.original(self.train_dataset)
         self.eval_dataset: Any = _each(StandIn.original, self.eval_dataset)
@@ -51,15 +51,12 @@ class WithTrl(transformers.Trainer):
             self.accelerator.gather = partial(_gather_uneven, self.accelerator.gather)
 
     def _trl_class(self) -> Any:
-        """The next class with named parameters, if this class passes them on to SFT or DPO."""
-        later = type(self).__mro__[type(self).__mro__.index(WithTrl) + 1 :]
+        """`SFTTrainer` or `DPOTrainer`, if this is one."""
         kinds = (
             getattr(sys.modules.get(f"trl.trainer.{name.lower()}_trainer"), f"{name}Trainer", None)
             for name in ("SFT", "DPO")
         )
-        if set(kinds).isdisjoint(later):
-            return None
-        return next(it for it in later if "args" in _named_parameters(it))
+        return next((it for it in kinds if it and isinstance(self, it)), None)
 
     def _prepare_dataset(self, dataset: Any, *more: Any, **options: Any) -> Any:
         """TRL calls this in `__init__`, and for a data set that is passed to `evaluate`."""
@@ -78,6 +75,25 @@ class WithTrl(transformers.Trainer):
         from strongroom.huggingface.trl_samples import StandIn
 
         super()._reject_skip_prepare_without_labels(_each(StandIn.of, datasets), *more)
+
+
+@cache
+def _wrap_init(kind: Any) -> None:
+    """A subclass between ours and TRL's may take any parameters. Only TRL's own have known names,
+    so they are changed where TRL gets them.
+    """
+    init = kind.__init__
+    names = list(inspect.signature(init).parameters)[1:]
+
+    @wraps(init)
+    def wrapper(self: Any, *more: Any, **options: Any) -> None:
+        if isinstance(self, WithTrl):
+            options = dict(**dict(zip(names[: len(more)], more, strict=True)), **options)
+            self._init_trl(init, options, takes_reference="ref_model" in names)
+        else:
+            init(self, *more, **options)
+
+    kind.__init__ = wrapper
 
 
 def _add_stored_parts(options: dict[str, Any], *, takes_reference: bool) -> None:
@@ -132,11 +148,6 @@ def _gather_uneven(gather: Any, tensor: Any) -> Any:
     rows = gather(torch.nn.functional.pad(tensor, (0, longest - len(tensor))))
     is_sample = torch.arange(longest, device=tensor.device) < sizes[:, None]
     return rows[is_sample.flatten()]
-
-
-def _named_parameters(kind: Any) -> list[str]:
-    parameters = inspect.signature(kind.__init__).parameters.values()
-    return [it.name for it in parameters if it.kind is it.POSITIONAL_OR_KEYWORD]
 
 
 def _has_ours(datasets: Any) -> bool:
