@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pickle
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -33,6 +34,54 @@ def test_the_one_just_saved_is_the_newest(store: Store, s3: Client, batches: boo
         store.now -= 10
         save(store, s3, name)
         assert latest(RUN, client=s3) == f"{RUN}/{name}"
+
+
+@pytest.mark.parametrize(
+    ("names", "ahead"),
+    [
+        ("step-100 step-300 best-100", "step-300"),
+        ("epoch=2-step=300 best-100", "epoch=2-step=300"),
+        ("step-300 best-epoch=1-step=100", "step-300"),
+        ("epoch-3 best-epoch-1", "epoch-3"),
+        ("300 best-100", "300"),
+        ("best-300 step-300 step-250", "best-300"),
+        ("step-300 best-300", None),
+        ("best-100 epoch=2-step=300", None),
+        ("step-300 step-50 best-100", None),
+        ("step-300 last", None),
+    ],
+)
+def test_a_series_with_a_higher_step_is_not_passed_over(
+    store: Store, s3: Client, names: str, ahead: str | None
+) -> None:
+    """Method: it also follows both pieces of advice in the message."""
+    for name in names.split():
+        save(store, s3, name)
+    last = f"{RUN}/{names.split()[-1]}"
+    if ahead is None:
+        assert latest(RUN, client=s3) == last
+        return
+    with pytest.raises(ValueError, match=f"run/{ahead} has a higher step") as refusal:
+        latest(RUN, client=s3)
+    advice = re.findall("series='(.*?)'", str(refusal.value))
+    assert [latest(RUN, series=it, client=s3) for it in advice] == [f"{RUN}/{ahead}", last]
+
+
+def test_a_chosen_series_keeps_the_order_of_its_saves(store: Store, s3: Client) -> None:
+    assert latest(RUN, series="step", client=s3) is None
+    for name in ("step-300", "step-250", "best-900"):
+        save(store, s3, name)
+    for series in ("step", "step-", "step-1"):
+        assert latest(RUN, series=series, client=s3) == f"{RUN}/step-250"
+    with pytest.raises(ValueError, match="no checkpoint of the series 'steps'"):
+        latest(RUN, series="steps", client=s3)
+
+
+def test_a_series_counts_with_its_whole_checkpoints(store: Store, s3: Client) -> None:
+    data = [save(store, s3, name) for name in ("step-50", "step-300", "best-100")]
+    del store.objects[data[1][0]]
+    with pytest.warns(UserWarning, match="step-300 is passed over"):
+        assert latest(RUN, client=s3) == f"{RUN}/best-100"
 
 
 def test_a_copy_of_a_run_keeps_its_order(store: Store, s3: Client) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import warnings
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime
 from typing import NamedTuple
@@ -39,8 +40,11 @@ class Survey(NamedTuple):
     """Folders of which nothing is known."""
 
 
-def latest(run: str, *, client: Client | None = None) -> str | None:
-    """The newest complete checkpoint in `s3://BUCKET/RUN`.
+def latest(run: str, *, series: str | None = None, client: Client | None = None) -> str | None:
+    """The complete checkpoint in `s3://BUCKET/RUN` that was saved last.
+
+    If another series has a higher step, as `step-300` beside a later `best-100`, this raises.
+    `series="step"` then chooses among `step-100`, `step-200` and so on.
 
     A checkpoint that lacks data, as an interrupted copy does, is passed over with a warning.
     `None` means that the run has no checkpoint at all. If all are damaged, or lie deeper in the
@@ -48,13 +52,18 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
     """
     client, folder = client or Client(), locate(run)
     client.expect_store()
-    places = folders(client, folder)
+    wanted = None if series is None else retention.series_name(series)
+
+    def is_wanted(place: Location) -> bool:
+        return wanted in (None, retention.series_name(place.name))
+
+    places = list(filter(is_wanted, folders(client, folder)))
     found = survey(client, places)
     for _ in range(LOOKS):
         newest, faults = _newest_whole(client, found.checkpoints)
         if newest and not faults:
             break
-        places = folders(client, folder)
+        places = list(filter(is_wanted, folders(client, folder)))
         before, found = found, survey(client, places)
         if found.checkpoints == before.checkpoints:
             break
@@ -77,6 +86,11 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
     hidden = _newer_nested(client, newest, others) if newest else _nested(client, folder)
     if misplaced := next((place for place, _ in hidden), None):
         if not newest and misplaced != folder and misplaced.parent == folder:
+            if not is_wanted(misplaced):
+                raise ValueError(
+                    f"{folder} has no checkpoint of the series {series!r}, but has {misplaced}. "
+                    f"To resume from it, pass series={retention.series_name(misplaced.name)!r}"
+                )
             # The run has published its first checkpoint just now.
             return str(misplaced)
         raise ValueError(
@@ -85,6 +99,8 @@ def latest(run: str, *, client: Client | None = None) -> str | None:
             "Save the parts of a run as RUN/model/step-100, and not as RUN/step-100/model"
         )
     older = found.checkpoints[found.checkpoints.index(newest) + 1 :] if newest else []
+    if newest:
+        faults += _check_no_series_ahead(client, newest, older)
     if newest and (rival := retention.rival(newest, older)):
         own = stored(client, newest.place / METADATA) if newest.head else None
         if own and rival.stored and rival.stored.uploaded > own.uploaded:
@@ -267,6 +283,28 @@ def _newest_whole(
             return each, faults
         faults.append(f"{each.place} is passed over: {fault}")
     return None, faults
+
+
+def _check_no_series_ahead(
+    client: Client, newest: Checkpoint, older: list[Checkpoint]
+) -> list[str]:
+    """Each other series counts with its last whole save. Returns what is wrong with later ones."""
+    own = retention.series_name(newest.place.name)
+    by_series = defaultdict(list)
+    for each in older:
+        by_series[retention.series_name(each.place.name)].append(each)
+    faults: list[str] = []
+    for name, saves in by_series.items():
+        if name == own or not any(lineage.is_ahead(each.place, newest.place) for each in saves):
+            continue
+        last, passed_over = _newest_whole(client, saves)
+        if last and lineage.is_ahead(last.place, newest.place):
+            raise ValueError(
+                f"{newest.place} was saved last, but {last.place} has a higher step. Choose with "
+                f"`latest(…, series={name!r})` or `series={own!r}`"
+            )
+        faults += passed_over
+    return faults
 
 
 def _check_not_withheld(client: Client, place: Location) -> None:

@@ -28,6 +28,7 @@ from strongroom.checkpoint.metadata_file import Origin, Stamp, digest
 from strongroom.checkpoint.retention import Checkpoint
 
 _COUNTER = re.compile(r"(?:(?P<carries>epoch)|step|iter|iteration)[-_=. ]?(?=[0-9])", re.IGNORECASE)
+_EPOCH = re.compile(r"epoch[-_=. ]?[0-9]", re.IGNORECASE)
 _DATE = re.compile(r"(?<![0-9])20[0-9]{2}([-_]?)[01][0-9]\1[0-3][0-9]")
 _MODEL_AND_STEP = re.compile(r"[a-z]+[0-9]+[-_][0-9]+", re.IGNORECASE)
 """As in `resnet50-100`."""
@@ -89,6 +90,19 @@ def progress(place: Location) -> Progress:
         return Progress("", ())
     numbers = tuple(map(int, re.findall("[0-9]+", name[begin:])))
     return Progress(name[:begin], numbers if carries else numbers[:1])
+
+
+def is_ahead(one: Location, other: Location) -> bool:
+    """Whether the first name has the higher step. A name without a step is behind none."""
+    if all(_EPOCH.search(each.name) for each in (one, other)):
+        return progress(one).step > progress(other).step
+    return () < _plain_step(other) < _plain_step(one)
+
+
+def _plain_step(place: Location) -> tuple[int, ...]:
+    """Of `epoch-2-step-300`, only the second number can be compared with `best-100`."""
+    steps = [each for each in _COUNTER.finditer(place.name) if not each["carries"]]
+    return progress(Location("", place.name[steps[-1].start() :]) if steps else place).step
 
 
 def same_run_name(one: Location, other: Location) -> bool:

@@ -20,6 +20,7 @@ from strongroom.checkpoint.location import DATA, METADATA, Location
 from strongroom.checkpoint.metadata_file import Files, Head
 
 _NUMBER = re.compile(r"([0-9]+)")
+_WORD = re.compile(r"[^\W\d_]+")
 
 
 class Stored(NamedTuple):
@@ -43,6 +44,11 @@ class Checkpoint(NamedTuple):
 def series(place: Location) -> tuple[str, ...]:
     """The name without its numbers."""
     return tuple(_NUMBER.split(place.name)[::2])
+
+
+def series_name(name: str) -> str:
+    """As a program names a series: `step` for `step-100`, `epoch-step` for `epoch=1-step=100`."""
+    return "-".join(_WORD.findall(name))
 
 
 def same_series(one: Location, other: Location) -> bool:
