@@ -167,6 +167,14 @@ def test_pickles_need_permission(store, s3):
     assert MDS("corpus", "web/", allow_unsafe_types=True, client=s3).read([1]) == [sample(1)]
 
 
+def test_a_missing_library_is_no_bad_sample(store, s3, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(pickle, "dumps", lambda _: b"cno_such_library\nText\n.")
+        put(store, folder([2], encoding="pkl"))
+    with pytest.raises(ModuleNotFoundError):
+        run(MDS("corpus", "web/", allow_unsafe_types=True, client=s3).reads([0]))
+
+
 @pytest.mark.parametrize("compression", [None, "gz"])
 def test_a_bad_sample_leaves_the_others(store, s3, compression):
     put(store, files := folder([2, 2], compression, encoding="str_int"))

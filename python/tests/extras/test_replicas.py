@@ -1,15 +1,19 @@
 # mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """Ranks of a data-parallel group, and samples that fail to decode."""
 
+import errno
 import json
 import subprocess
 import sys
+from contextlib import nullcontext
 from itertools import islice
 
 import pytest
+import torch
+from botocore.exceptions import ClientError, NoCredentialsError
 from counting import LENGTH, flat, numbers, order
 
-from strongroom import ChangedDataError, Lines, Mixture
+from strongroom import ChangedDataError, ErasedError, Lines, MissingItemError, Mixture
 from strongroom.torch import DataLoader, StreamingDataset
 
 RANK = """
@@ -99,6 +103,50 @@ def test_a_transform_that_always_fails_ends_the_run(on_error, error):
 
     with pytest.raises(error):
         flat(numbers(transform=broken, on_error=on_error))
+
+
+def wrapped(cause):
+    error = ValueError("cannot decode")
+    error.__cause__ = cause
+    return error
+
+
+def of_s3(code):
+    return ClientError({"Error": {"Code": code}}, "GetObject")
+
+
+@pytest.mark.parametrize(
+    ("error", "is_skipped"),
+    [
+        (ValueError(), True),
+        (RuntimeError("unsupported image"), True),
+        (FileNotFoundError(errno.ENOENT, "no label"), True),
+        (MissingItemError("no label", code="NoSuchKey"), True),
+        (wrapped(of_s3("NoSuchKey")), True),
+        (MissingItemError("a label", code="AccessDenied"), False),
+        (ErasedError("a label"), False),
+        (of_s3("SlowDown"), False),
+        (wrapped(of_s3("AccessDenied")), False),
+        (wrapped(TimeoutError()), False),
+        (NoCredentialsError(), False),
+        (OSError(errno.ENOSPC, "full"), False),
+        (OSError(errno.EMFILE, "too many open files"), False),
+        (OSError(errno.EIO, "a mount has failed"), False),
+        (ModuleNotFoundError("soundfile"), False),
+        (NameError("typo"), False),
+        (torch.OutOfMemoryError(), False),
+        (pytest.raises(RuntimeError, torch.empty, 1 << 60, dtype=torch.uint8).value, False),
+    ],
+)
+@pytest.mark.parametrize("on_error", ["skip", "replace"])
+def test_only_the_fault_of_a_sample_is_tolerated(on_error, error, is_skipped):
+    def fails_once(number):
+        if number == 5:
+            raise error
+        return number
+
+    with nullcontext() if is_skipped else pytest.raises(type(error)):
+        assert 5 not in flat(numbers(transform=fails_once, on_error=on_error))
 
 
 def test_a_mixture_of_lines_skips_no_json_and_refuses_other_bytes(store):

@@ -6,6 +6,7 @@ import copy
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from strongroom.blame import is_fault_of_sample
 from strongroom.client import Client
 from strongroom.errors import ErasedError
 from strongroom.index.cache import Cache
@@ -120,10 +121,9 @@ class MDS(IndexedSource[dict[str, Any]]):
                 continue
             try:
                 samples.append(columns[shard.name].decode(data))
-            except MemoryError:
-                raise
             except Exception as cause:
-                # Pillow and pickle raise errors of any type.
+                if not is_fault_of_sample(cause):
+                    raise
                 address = self._index.folder.address(shard.name)
                 error = ValueError(f"sample {number} of {address} cannot be decoded: {cause!r}")
                 error.__cause__ = cause

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Generic, Literal, TypeVar
 
+from strongroom.blame import is_fault_of_sample
 from strongroom.errors import ErasedError
 from strongroom.reads import run
 from strongroom.source import Samples, Undecodable, name_of, reads_of
@@ -21,8 +22,6 @@ T = TypeVar("T")
 OnError = Literal["raise", "skip", "replace"]
 MOST_SUBSTITUTES = 16
 """If so many random samples fail in a row, the fault is not in the samples."""
-PASSING = (MemoryError, ConnectionError, TimeoutError)
-"""Errors that say nothing about the sample. Another run would not have them."""
 
 _log = logging.getLogger(__name__)
 
@@ -82,9 +81,9 @@ class Decoder(Generic[T]):
             return []
         try:
             return transformed([sample], self.transform, source, lambda _: index())
-        except PASSING:
-            raise
         except Exception as error:
+            if not is_fault_of_sample(error):
+                raise
             text = "on_error=%r: the sample %s at position %d fails: %r"
             _log.warning(text, self.on_error, _name(sample, source, index()), position, error)
             return []
