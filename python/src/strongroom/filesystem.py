@@ -14,14 +14,22 @@ from aiobotocore.config import AioConfig
 from aiobotocore.credentials import create_credential_resolver
 from aiobotocore.httpsession import AIOHTTPSession
 from fsspec.asyn import sync_wrapper
-from s3fs import S3FileSystem
 
 from strongroom.addresses import Addresses, store_endpoints
 from strongroom.credentials import AsyncRenewed, Lookup
+from strongroom.filesystem_failures import StrictFileSystem
 from strongroom.gateways.aio import GatewaySession, Spreading
 from strongroom.index.kind import SUFFIX
 from strongroom.inputs import process
-from strongroom.inputs.record import NAME, Record, decode, encode, is_record, of_identity
+from strongroom.inputs.record import (
+    NAME,
+    UNVERSIONED,
+    Record,
+    decode,
+    encode,
+    is_record,
+    of_identity,
+)
 from strongroom.inputs.stored import identity_in
 
 CHECKPOINT = ".ckpt"
@@ -29,7 +37,7 @@ CHECKPOINT = ".ckpt"
 STORING = ("put_object", "complete_multipart_upload")
 
 
-class StrongroomFileSystem(S3FileSystem):
+class StrongroomFileSystem(StrictFileSystem):
     """Takes the options of `s3fs.S3FileSystem`."""
 
     protocol = ("strongroom",)
@@ -71,9 +79,13 @@ class StrongroomFileSystem(S3FileSystem):
 
     async def _record(self, path: str) -> Record | None:
         try:
-            return decode(await self._cat_file(path))
-        except (FileNotFoundError, PermissionError):
+            # With a range, s3fs asks for no size and looks for no folder.
+            return decode(await self._cat_file(path, start=0))
+        except FileNotFoundError:
             return None
+        except PermissionError:
+            # It may name any inputs.
+            return UNVERSIONED
 
     async def _glob(self, path: str, **options: Any) -> Any:
         """`datasets` would take `_0.jsonl.srindex` for data. Whole folders are still listed,
