@@ -10,6 +10,7 @@ from indexing import index
 from test_samples import shard
 
 from strongroom import Lines, Mixture, Objects, Shards, course
+from strongroom.index import build, opening
 
 FILES = ["data/old/train-0", "data/test-0", "data/train-08", "data/train-09", "data/train-10"]
 
@@ -124,6 +125,35 @@ def test_two_splits_are_refused(store, is_indexed, names, wanted, held_by_lines,
         if error := check(source("corpus", wanted), held and f"d/{held}.jsonl would be read tog"):
             alone, both = re.findall("'(.*?)'", error)
             assert (len(source("corpus", alone)[:]), len(source("corpus", both)[:])) == (1, 2)
+
+
+@pytest.mark.parametrize(
+    ("names", "held"),
+    [
+        ("dev-clean/84/1 train-clean-100/19/1", "dev-clean/84/1"),
+        ("Libri/test-other/84/1 Libri/train-other-500/19/1", "Libri/test-other/84/1"),
+        ("images/train/1 images/val/2", "images/val/2"),
+        ("coco/images/train2017/1 coco/images/val2017/2", "coco/images/val2017/2"),
+        ("train/test_tube/1 train/train_station/2", None),
+        ("a/test/1 b/train/2", None),
+    ],
+)
+@pytest.mark.parametrize("catalog", [None, "current", "of 0.6", "large of 0.6"])
+def test_objects_refuse_two_splits_at_any_depth(store, monkeypatch, catalog, names, held):
+    put(store, names)
+    with monkeypatch.context() as patch:
+        if catalog != "current":
+            patch.setattr(build, "NESTED", "unknown")
+            patch.setattr(build.Survey, "telling_names", [])
+        if catalog:
+            index("s3://corpus/d/", "objects")
+    if catalog == "large of 0.6":
+        monkeypatch.setattr(opening, "MOST_COMPARED", 1)
+    for wanted in ("d", "d/**/*.jsonl"):
+        if error := check(Objects("corpus", wanted), held and f"d/{held}.jsonl would be read tog"):
+            alone, both = (Objects("corpus", it)[:] for it in re.findall("'(.*?)'", error))
+            assert ["train" in each.key for each in alone] == [True]
+            assert len(both) == 2
 
 
 @pytest.mark.parametrize(

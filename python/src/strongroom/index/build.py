@@ -28,7 +28,7 @@ from strongroom.index.kind import (
     table_name,
 )
 from strongroom.index.other_files import check_files
-from strongroom.index.survey import Survey
+from strongroom.index.survey import NESTED, Survey
 from strongroom.reads import run
 from strongroom.upload import Upload
 
@@ -105,6 +105,8 @@ def _catalog(kind: Kind, folder: Folder, shards: Iterable[Indexed], nodes: IO[by
     words = [identity.etags, identity.bytes] if kind.has_checksums else [identity.etags]
     contents = " ".join(word.hexdigest() for word in words)
     facts = kind.facts() | {"telling": survey.telling_names}
+    if not kind.suffixes:
+        facts[NESTED] = True
     if absent := next(survey.absent(), None):
         facts["absent"] = absent
     return Head(kind.name, count, last, kind.fingerprint(identity), contents, facts, root)

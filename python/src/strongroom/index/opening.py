@@ -34,7 +34,7 @@ from strongroom.index.other_files import check_files, passed_over
 from strongroom.index.patterns import WILDCARD
 from strongroom.index.pins import spread
 from strongroom.index.selection import files_of_shard, is_pattern
-from strongroom.index.survey import Survey
+from strongroom.index.survey import NESTED, Survey
 from strongroom.outage import error_code
 from strongroom.reads import Origin, run
 
@@ -214,13 +214,14 @@ def refusal_by_names(index: Index) -> str:
 
 
 def survey_of(index: Index) -> Survey:
-    names = index.head.facts.get("telling")
-    if names is None and index.head.shards <= MOST_COMPARED:
-        names = (entry.name for entry in index.entries())
-    elif names is None:
-        places = run(index.locate([0, *spread(len(index), SURVEYED), -1]))
-        names = (entry.name for entry, _ in places)
-    return Survey(index.kind, names)
+    facts = index.head.facts
+    names = facts.get("telling", ())
+    if ("telling" if index.kind.suffixes else NESTED) in facts:
+        return Survey(index.kind, names)
+    if index.head.shards <= MOST_COMPARED:
+        return Survey(index.kind, (entry.name for entry in index.entries()))
+    places = run(index.locate([0, *spread(len(index), SURVEYED), -1]))
+    return Survey(index.kind, chain(names, (entry.name for entry, _ in places)))
 
 
 def _folder_index(kind: Kind, folder: Folder, use_stored: bool) -> Index:

@@ -16,21 +16,24 @@ SPLIT = re.compile(
     re.IGNORECASE,
 )
 NUMBER = re.compile(r"[0-9a-f]{8,}|\d+")
+SEPARATOR = re.compile(r"[-_. ]")
 ONLY_NUMBERS = re.compile(r"(?:[-_.]?(?:\d+|of))*(?:\.[a-z0-9.]+)?", re.IGNORECASE)
 ONE_OF = re.compile(r"(?P<series>.*?)(?P<number>\d+)-of-(?P<total>\d+)")
 MOST_GROUPS = 100_000
+NESTED = "nested_splits"
+"""A catalog of objects has this fact if its telling names cover the folders at every depth."""
 
 
 class Survey:
     """Shards are two splits if names in one folder begin alike up to both words, or if the top
     level has a name such as `val.jsonl` beside others. Single samples have any names, such as
-    `bullet_train/` and `test_tube/`. So those count only at the top level, and only if they differ
-    in nothing but the word and their numbers.
+    `bullet_train/` and `test_tube/`. So only folders count, and files at the top level, and only if
+    they lie side by side and differ in nothing but the word, their numbers and separators.
     """
 
     def __init__(self, kind: Kind, names: Iterable[str] = ()) -> None:
         self._are_samples = not kind.suffixes
-        self._hidden = ""
+        self._hidden = self._previous = ""
         self._splits: tuple[tuple[str, int], tuple[str, int]] | None = None
         """For training and held out: a name, and where its word ends."""
         self._groups: dict[tuple[str, bool], tuple[str, int]] = {}
@@ -45,8 +48,11 @@ class Survey:
     def add(self, name: str) -> None:
         if not self._are_samples:
             self._add_shard(name)
-        text = name.partition("/")[0] if self._are_samples else name
-        if self._splits or not SPLIT.search(text):
+        text = (name.rpartition("/")[0] or name) if self._are_samples else name
+        if self._splits or text == self._previous:
+            return
+        self._previous = text
+        if not SPLIT.search(text):
             return
         begin = 0
         for part in text.split("/"):
@@ -54,7 +60,8 @@ class Survey:
                 is_held = all(word["held"] for word in words)
                 group = name[: begin + words[0].start()]
                 if self._are_samples:
-                    group = NUMBER.sub("", SPLIT.sub("/", part))
+                    rest = NUMBER.sub("", SPLIT.sub("/", part))
+                    group = name[:begin] + SEPARATOR.sub("", rest)
                 own = name, begin + words[-1].end()
                 if other := self._groups.get((group, not is_held)):
                     self._splits = (other, own) if is_held else (own, other)
@@ -126,6 +133,9 @@ class Survey:
         begin = training.rfind("/", 0, end) + 1
         parent, rest = folder.prefix + "*/" * training.count("/", 0, begin), training[end:]
         alone = training[begin:end] + (rest[: rest.find("/") + 1] or "*")
+        if begin and alone.endswith("/"):
+            # A pattern matches files, not folders.
+            alone += "**"
         both = f"{{{training[begin:end]},{held[begin:held_end]}}}*" + "/**" * ("/" in rest)
         return (
             f"{folder.address(held)} would be read together with {training}. Name only the files "
