@@ -12,7 +12,6 @@ from typing import Any
 
 from strongroom.batch import Missing
 from strongroom.index.kind import Folder
-from strongroom.reads import run
 
 DESCRIPTION = "index.json"
 MOST_BYTES = 256 << 20
@@ -29,7 +28,7 @@ def beginnings(folder: Folder, names: Iterable[str], length: int) -> list[bytes 
     items = [folder.origin.item(folder.prefix + name, (0, length)) for name in names]
     return [
         (b"" if body.code == "InvalidRange" else None) if isinstance(body, Missing) else body
-        for body in run(folder.origin.find(items))
+        for body in folder.origin.find_optional(items)
     ]
 
 

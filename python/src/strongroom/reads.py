@@ -27,16 +27,21 @@ from strongroom.errors import ErasedError, StaleIndexError
 from strongroom.inputs import process
 from strongroom.inputs.record import UNVERSIONED
 from strongroom.inputs.stored import VERSION, identity_in
+from strongroom.outage import error_code
 
 T = TypeVar("T")
 Found = list[bytes | Missing]
 Reads = Generator[list["Wanted"], list[Found], T]
 """A read whose result is a `T`."""
 CHANGED = ("PreconditionFailed", "InvalidRange")
+DENIED = "AccessDenied"
 
 
 class Origin:
     """A bucket, and the client that reads it."""
+
+    _listed: str | None = None
+    """A prefix that the job was allowed to list."""
 
     def __init__(self, bucket: str, client: Client | None, into: Any = None) -> None:
         self.bucket = bucket
@@ -80,12 +85,52 @@ class Origin:
     def item(self, key: str, span: tuple[int, int] | None = None, etag: str | None = None) -> Item:
         return Item(key, span, None, self.bucket, None, etag)
 
+    def listing(self, prefix: str) -> Iterator[dict[str, Any]]:
+        for entry in self.client.listing(self.bucket, prefix):
+            self._listed = prefix
+            yield entry
+
     def find(self, items: list[Item]) -> Reads[Found]:
         """The items, with a mark for each one that is missing."""
         if not items:
             return []
         [found] = yield [Wanted(self, items)]
         return found
+
+    def find_optional(self, items: list[Item]) -> Found:
+        """The same for files that say how to read the data, if they exist.
+
+        A job may be allowed to read its data and nothing beside it, and S3 refuses such a job also
+        what does not exist. So a refused file counts as missing, unless a listing shows it.
+        """
+        found = self._find_or_refusal(items)
+        for item, body in zip(items, found, strict=True):
+            if isinstance(body, Missing) and body.code == DENIED and self._is_listed(item.key):
+                raise missing_error(self.bucket, item, body)
+        return found
+
+    def _find_or_refusal(self, items: list[Item]) -> Found:
+        try:
+            return run(self.find(items))
+        except ClientError as error:
+            if error_code(error) != DENIED:
+                raise
+        if len(items) == 1:
+            return [Missing(HTTPStatus.FORBIDDEN, DENIED)]
+        # One key outside the permitted prefix must not hide the others.
+        half = len(items) // 2
+        return self._find_or_refusal(items[:half]) + self._find_or_refusal(items[half:])
+
+    def _is_listed(self, key: str) -> bool:
+        try:
+            return next(self.client.keys(self.bucket, key), None) == key
+        except ClientError as error:
+            if error_code(error) != DENIED:
+                raise
+        if self._listed is not None:
+            # This raises if the job has lost its permissions, and did not just lack this one.
+            self.client.call("list_objects_v2", Bucket=self.bucket, Prefix=self._listed, MaxKeys=1)
+        return False
 
     def read(self, items: list[Item]) -> Reads[list[bytes]]:
         """The items, as their objects had them when they were indexed."""

@@ -191,7 +191,7 @@ def _listed(folder: Folder, name: str) -> Listed | None:
     try:
         head = origin.client.call("head_object", Bucket=origin.bucket, Key=folder.prefix + name)
     except ClientError as error:
-        if status(error) not in (403, 404):
+        if status(error) != 404:
             raise
         return None
     etag = head["ResponseMetadata"]["HTTPHeaders"].get("x-strongroom-first-etag", head["ETag"])

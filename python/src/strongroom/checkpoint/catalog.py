@@ -278,6 +278,9 @@ def _newest_whole(
             named, _ = describe(client, each)
             fault = lacking(client, each.place, named, objects(client, [each.place]))
         except UNREADABLE as error:
+            if isinstance(error, MissingItemError) and error.code == "AccessDenied":
+                # It may be whole.
+                raise
             fault = str(error)
         if fault is None:
             return each, faults

@@ -91,7 +91,7 @@ def reopen_index(index: Index) -> Index:
     if index.named:
         (_, shards, found, refusal), _ = select_for_any_run(kind, folder.origin, index.named)
     else:
-        listing = listed(folder, folder.origin.client.listing(folder.origin.bucket, folder.prefix))
+        listing = listed(folder, folder.origin.listing(folder.prefix))
         found = {each.name: each for each in listing}
         shards = list(shards_of_folder(kind, folder, found).values())
     new = _from_entries(kind, folder, shards, found, index)
@@ -127,7 +127,13 @@ def named_index(
     parent, slash, name = prefix.rpartition("/")
     if kind.has_suffix(name):
         folder = Folder(origin, parent + slash)
-        own = {each.name: each for each in files_of_shard(kind, folder, name)}
+        try:
+            own = {each.name: each for each in files_of_shard(kind, folder, name)}
+        except ClientError as error:
+            # The permission may be for a folder with this name. If not, reading that is refused.
+            if error_code(error) not in ("AccessDenied", "403"):
+                raise
+            return None
         # Spark names its folders like files.
         if name in own:
             shards = scanned(kind, folder, [own[name]], own, is_kept=False)
@@ -139,8 +145,7 @@ def named_index(
 
 def stored_index(kind: Kind, folder: Folder, *, use_stored: bool = True) -> Stored:
     """The index may be of `kind.earlier()`."""
-    origin = folder.origin
-    rest = listed(folder, origin.client.listing(origin.bucket, folder.prefix))
+    rest = listed(folder, folder.origin.listing(folder.prefix))
     if not use_stored:
         return Stored(None, rest)
     try:

@@ -45,7 +45,7 @@ def earlier_files(
     yield files[:count]
     origin, prefix = folder
     start = prefix + commonprefix([name_of(files[0]), name_of(files[-1])])
-    listing = origin.client.listing(origin.bucket, start)
+    listing = origin.listing(start)
     written: dict[str, Any] = {each["Key"][len(prefix) :]: each["LastModified"] for each in listing}
     present = [at for at, file in enumerate(files) if name_of(file) in written]
     oldest = sorted(present, key=lambda at: written[name_of(files[at])])[:count]

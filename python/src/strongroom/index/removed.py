@@ -16,10 +16,7 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
-from botocore.exceptions import ClientError
-
-from strongroom.outage import status
-from strongroom.reads import Origin, run
+from strongroom.reads import Origin
 from strongroom.sides import Gaps
 
 NAME = ".srremoved"
@@ -31,7 +28,8 @@ class Removed:
     def __init__(self, origin: Origin, keys: Iterable[str]) -> None:
         self.records: dict[str, dict[str, Any]] = {}
         wanted = sorted(set(map(record_key, keys)))
-        for key, body in zip(wanted, _find(origin.plain(), wanted), strict=True):
+        found = origin.plain().find_optional(list(map(origin.item, wanted)))
+        for key, body in zip(wanted, found, strict=True):
             if isinstance(body, bytes):
                 self.records[key] = _decoded(origin.address(key), body)
 
@@ -53,18 +51,6 @@ class Removed:
 
 def record_key(key: str) -> str:
     return key[: key.rfind("/") + 1] + NAME
-
-
-def _find(origin: Origin, keys: list[str]) -> list[Any]:
-    try:
-        return list(run(origin.find([origin.item(key) for key in keys])))
-    except ClientError as error:
-        if status(error) != 403:
-            raise
-    # A job may be allowed to read its files, and nothing beside them.
-    if len(keys) == 1:
-        return [None]
-    return _find(origin, keys[: len(keys) // 2]) + _find(origin, keys[len(keys) // 2 :])
 
 
 def _decoded(address: str, body: bytes) -> dict[str, Any]:

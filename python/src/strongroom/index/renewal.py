@@ -33,7 +33,7 @@ def renew_index(kind: Kind, folder: Folder) -> Head:
     # Before it is read: if another program replaces the catalog meanwhile, its ETag tells.
     files = {each.name: each for each in listed(folder, _catalogs(kind, folder))}
     old = _Containment(_readable(kind, folder, catalog_name(kind)))
-    listing = listed(folder, origin.client.listing(origin.bucket, prefix))
+    listing = listed(folder, origin.listing(prefix))
     shards = indexed(kind, folder, listing, is_kept=True)
     head = store_catalog(kind, folder, _keeping(old, files.get(catalog_name(kind)), shards))
 
@@ -103,4 +103,4 @@ def _readable(kind: Kind, folder: Folder, name: str) -> Index | None:
 
 def _catalogs(kind: Kind, folder: Folder) -> Iterator[dict[str, Any]]:
     start = folder.prefix + catalog_name(kind).removesuffix(SUFFIX) + "."
-    return folder.origin.client.listing(folder.origin.bucket, start)
+    return folder.origin.listing(start)

@@ -86,7 +86,7 @@ def files_of_shard(kind: Kind, folder: Folder, name: str) -> list[Listed]:
     names = list(filter(None, [name, table_name(name), kind.companion(name)]))
     stem = name.rpartition(".")[0] or name
     starts = [stem, *(each for each in names if not each.startswith(stem))]
-    near = (origin.client.listing(origin.bucket, prefix + each) for each in starts)
+    near = (origin.listing(prefix + each) for each in starts)
     try:
         return [each for each in listed(folder, chain.from_iterable(near)) if each.name in names]
     except ClientError as error:
@@ -100,8 +100,8 @@ def files_of_shard(kind: Kind, folder: Folder, name: str) -> list[Listed]:
             etag = headers.get("x-strongroom-first-etag", head["ETag"])
             found.append(Listed(each, etag.strip('"'), head["ContentLength"]))
         except ClientError as error:
-            # S3 tells only those who may list that an object does not exist.
-            if status(error) not in (403, 404):
+            # S3 tells only those who may list that an object does not exist. The shard should.
+            if status(error) != 404 and (status(error) != 403 or each == name):
                 raise
     return found
 
@@ -111,7 +111,7 @@ def _near(kind: Kind, folder: Folder, parent: str, names: list[str]) -> Iterable
     origin, prefix = folder
 
     def below(start: str) -> Iterator[Listed]:
-        return listed(folder, origin.client.listing(origin.bucket, prefix + start))
+        return listed(folder, origin.listing(prefix + start))
 
     one_by_one = (each for name in names for each in files_of_shard(kind, folder, name))
     has_patterns = any(map(WILDCARD.search, names))

@@ -63,7 +63,10 @@ def note_loaded(client: Client, place: Location) -> None:
 
 def read(client: Client, place: Location) -> Record | None:
     [content] = client.get(place.bucket, [(place / NAME).key], missing="mark")
-    return decode(content) if isinstance(content, bytes) else None
+    if isinstance(content, bytes):
+        return decode(content)
+    # A record that cannot be read may name any inputs.
+    return None if content.status == 404 else UNVERSIONED
 
 
 def write(client: Client, place: Location, record: Record) -> None:

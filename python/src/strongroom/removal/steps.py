@@ -181,7 +181,7 @@ class _Removal:
             )
 
     def _listing(self, folder: Folder) -> Listing:
-        found = folder.origin.client.listing(folder.origin.bucket, self._version.prefix)
+        found = folder.origin.listing(self._version.prefix)
         return {each.name: each for each in listed(folder, found)}
 
 

@@ -15,8 +15,8 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from strongroom.index.kind import Folder
-from strongroom.outage import status
-from strongroom.reads import Origin, run
+from strongroom.outage import error_code
+from strongroom.reads import DENIED, Origin
 
 DELTA, ICEBERG, HUDI = "Delta Lake", "Iceberg", "Hudi"
 MARKS = {
@@ -126,15 +126,8 @@ def _folders_above(key: str) -> list[str]:
 
 
 def _find(origin: Origin, keys: list[str], length: int) -> dict[str, bytes]:
-    """The first bytes of those objects that exist and may be read."""
-    try:
-        found = run(origin.find([origin.item(key, (0, length)) for key in keys]))
-    except ClientError as error:
-        if status(error) != 403:
-            raise
-        # One key outside the permitted prefix must not hide the others.
-        halves = (keys[: len(keys) // 2], keys[len(keys) // 2 :]) if len(keys) > 1 else ()
-        return {key: body for half in halves for key, body in _find(origin, half, length).items()}
+    """The first bytes of those objects that exist."""
+    found = origin.find_optional([origin.item(key, (0, length)) for key in keys])
     return {key: body for key, body in zip(keys, found, strict=True) if isinstance(body, bytes)}
 
 
@@ -148,7 +141,7 @@ def _first_keys(origin: Origin, prefix: str) -> list[str]:
             for start in "0v"
         ]
     except ClientError as error:
-        if status(error) != 403:
+        if error_code(error) != DENIED:
             raise
         return []
     return [each["Key"] for page in pages for each in page.get("Contents", ())]
