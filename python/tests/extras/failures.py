@@ -53,12 +53,17 @@ def without_waiting(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def check(
-    store: Store, prepare: Callable[[], Call], observe: Callable[[], dict[str, Any]] | None = None
+    store: Store,
+    prepare: Callable[[], Call],
+    observe: Callable[[], dict[str, Any]] | None = None,
+    *,
+    is_long: bool = False,
 ) -> Any:
     """`prepare` makes the call while the store works. `observe` says what is stored after it.
 
     A disturbed call must return and store the same, or raise an error that does not say "absent".
     Then each thing is stored as before the call, or as after it. Returns the right result.
+    In a long call, the faults take turns, so each request meets only one of them.
     """
     objects, look = dict(store.objects), observe or (lambda: dict(store.objects))
     before = look()
@@ -76,7 +81,9 @@ def check(
     right, after = attempt(counter)
     if isinstance(right, BaseException):
         raise right
-    for (name, refusal, lasts), first in itertools.product(FAULTS, range(counter.requests)):
+    requests = range(counter.requests)
+    turns = zip(itertools.cycle(FAULTS), requests)
+    for (name, refusal, lasts), first in turns if is_long else itertools.product(FAULTS, requests):
         fault = _Fault(refusal, first, lasts)
         result, stored = attempt(fault)
         what = f"the store {name} {fault.victim}{' and all later requests' * lasts}"

@@ -13,6 +13,7 @@ import threading
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 from urllib.parse import unquote
 
 import fake
@@ -111,7 +112,7 @@ def mapped(use, make=lambda files: files.get_mapper(FOLDER)):
     return lambda files: use(make(files))
 
 
-USES = {
+USES: dict[str, list[Any]] = {
     "open": [
         lambda files: files.open(FILE, block_size=4).readlines(),
         lambda files: files.open(NEW).read(),
