@@ -89,7 +89,7 @@ impl Authority {
         params.not_before = rcgen::date_time_ymd(2000, 1, 1);
         params.not_after =
             rcgen::date_time_ymd(9999, 12, 31) + time::Duration::seconds(24 * 3600 - 1);
-        let made = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+        let made = CertifiedIssuer::self_signed(params, new_key()?)?;
         Ok(CertificateAndKey {
             certificate_pem: made.pem(),
             key_pem: made.key().serialize_pem(),
@@ -181,7 +181,7 @@ impl Authority {
         &self,
         params: &CertificateParams,
     ) -> Result<CertificateAndKey, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let certificate = params.signed_by(&key, &self.issuer)?;
         Ok(CertificateAndKey {
             certificate_pem: certificate.pem(),
@@ -304,7 +304,7 @@ impl Authority {
         servers: BTreeMap<u64, String>,
     ) -> Result<JoinToken, AuthorityError> {
         let holder = Identity::server(cluster, Role::Joiner, NodeId::new(number));
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let certificate = certificate_params(&holder, &[], &SERVER_AND_CLIENT_AUTH[1..], valid)?
             .signed_by(&key, &self.issuer)?;
         Ok(JoinToken::new(
@@ -321,7 +321,7 @@ impl Authority {
         identity: &Identity,
         names: &[String],
     ) -> Result<(rcgen::Certificate, KeyPair), AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let params = certificate_params(
             identity,
             names,
@@ -409,7 +409,7 @@ impl CertificateRequest {
     /// # Errors
     /// When the key cannot be made.
     pub fn generate() -> Result<Self, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         Self::for_key(&key)
     }
 
@@ -428,6 +428,11 @@ impl CertificateRequest {
             request: request.der().to_vec(),
         })
     }
+}
+
+/// Manifests and receipts are signed with P-256, whatever the library's default is.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 /// Only servers accept connections.

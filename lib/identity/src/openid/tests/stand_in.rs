@@ -53,7 +53,8 @@ pub(super) struct Key {
 
 impl Key {
     pub(super) fn new(id: &'static str) -> Self {
-        let private = EncodingKey::from_ec_der(&KeyPair::generate().unwrap().serialize_der());
+        let pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let private = EncodingKey::from_ec_der(&pair.serialize_der());
         Self { id, private }
     }
 
