@@ -210,7 +210,11 @@ enum Command {
     /// Install the Python package outside the checkout, from a wheel and from the last commit, and run its manual
     Wheel,
     /// Check all packages against deny.toml and the database of advisories, which it downloads
-    Deny,
+    Deny {
+        /// A git clone of RustSec's advisory-db, in place of the download
+        #[arg(long, value_name = "FOLDER")]
+        database: Option<PathBuf>,
+    },
     /// Pack the sources of downloaded crates into token files
     Corpus {
         /// Target folder [default: target/corpus]
@@ -316,7 +320,7 @@ fn execute(command: Command) -> anyhow::Result<()> {
         Command::Fips => fips::test(),
         Command::Python => python_package::extras(),
         Command::Wheel => python_package::wheel(),
-        Command::Deny => deny::everything(),
+        Command::Deny { database } => deny::everything(database.as_deref()),
         Command::Corpus { out } => corpus::command(out),
         Command::Train => build::program().and_then(|()| training::run(&Workspace::read()?)),
     }

@@ -1,6 +1,7 @@
 //! What some tests need beyond Rust, a C compiler and Python, and which steps this machine must skip for that.
 
 use crate::debian;
+use crate::deny::DATABASE;
 use std::fmt;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -24,7 +25,6 @@ pub(crate) enum Need {
 pub(crate) const IP: Need = Need::Program("ip", "iproute2");
 /// As `engines` in each `package.json`.
 const NODE_MAJOR: u32 = 26;
-const ADVISORIES: &str = "https://github.com/rustsec/advisory-db";
 
 impl Need {
     fn is_met(self) -> bool {
@@ -46,7 +46,7 @@ impl Need {
             Self::Namespaces => succeeds("unshare", &[namespaces(), vec!["true"]].concat()),
             Self::Fuse => File::options().write(true).open("/dev/fuse").is_ok(),
             Self::IoUring => io_uring::IoUring::new(4).is_ok(),
-            Self::Advisories => succeeds("git", &["ls-remote", ADVISORIES, "HEAD"]),
+            Self::Advisories => succeeds("git", &["ls-remote", DATABASE, "HEAD"]),
         }
     }
 }
@@ -65,7 +65,10 @@ impl fmt::Display for Need {
             ),
             Self::Fuse => write!(out, "access to /dev/fuse"),
             Self::IoUring => write!(out, "a kernel and a seccomp profile that allow io_uring"),
-            Self::Advisories => write!(out, "access to {ADVISORIES}"),
+            Self::Advisories => write!(
+                out,
+                "access to {DATABASE}; `cargo xtask deny --database` takes a clone"
+            ),
         }
     }
 }
