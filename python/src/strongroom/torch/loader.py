@@ -16,7 +16,7 @@ from strongroom.inputs import process
 from strongroom.torch import with_accelerate, with_lightning
 from strongroom.torch.callers import call_of
 from strongroom.torch.collation import collate
-from strongroom.torch.reading import kept_random_numbers, seed_of
+from strongroom.torch.reading import kept_random_numbers, seed_of, workers_generator
 from strongroom.torch.streaming import StreamingDataset
 
 _END = object()
@@ -101,7 +101,8 @@ class DataLoader(with_accelerate.Preparable, torch.utils.data.DataLoader[Any]):
         try:
             if self._seeds_workers:
                 run = f"workers {self.dataset.seed} {loop.place.epoch} {loop.place.position}"
-                self.generator.manual_seed(seed_of(f"{run} {loop.share.rank}"))
+                seed = seed_of(f"{run} {loop.share.rank}")
+                self.generator = workers_generator().manual_seed(seed)
             batches: Iterator[Any] = super().__iter__()
             return batches
         finally:

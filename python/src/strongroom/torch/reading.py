@@ -54,9 +54,12 @@ def kept_random_numbers() -> Iterator[None]:
     """The random numbers of the training itself go on as if nothing had happened."""
     numpy = sys.modules.get("numpy")
     before = random.getstate(), torch.get_rng_state(), numpy and numpy.random.get_state()
+    on_gpu = torch.cuda.get_rng_state() if torch.cuda.is_initialized() else None
     try:
         yield
     finally:
+        if on_gpu is not None:
+            torch.cuda.set_rng_state(on_gpu)
         random.setstate(before[0])
         torch.set_rng_state(before[1])
         if numpy:
@@ -65,6 +68,11 @@ def kept_random_numbers() -> Iterator[None]:
 
 def seed_of(text: str) -> int:
     return int.from_bytes(hashlib.blake2b(text.encode(), digest_size=4).digest(), "big")
+
+
+def workers_generator() -> torch.Generator:
+    """For the number that PyTorch's loader draws for its workers, on the default device."""
+    return torch.Generator(torch.get_default_device())
 
 
 def as_it_is(sample: Any) -> Any:
@@ -81,7 +89,9 @@ def _freeze_inherited_objects(process: int) -> None:
 
 def _seed_generators(seed: int) -> None:
     random.seed(seed)
-    # `torch.manual_seed` would change the generators of GPUs, too.
+    # `torch.manual_seed` would change the generators of all GPUs, even of those not yet in use.
     torch.default_generator.manual_seed(seed)
+    if torch.cuda.is_initialized():
+        torch.cuda.manual_seed(seed)
     if numpy := sys.modules.get("numpy"):
         numpy.random.seed(seed)

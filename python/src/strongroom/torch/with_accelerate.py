@@ -20,7 +20,7 @@ import torch.utils.data
 
 from strongroom.share import Share
 from strongroom.torch.callers import call_of, calls_from
-from strongroom.torch.reading import as_it_is
+from strongroom.torch.reading import as_it_is, workers_generator
 
 if TYPE_CHECKING:
     from strongroom.torch.streaming import StreamingDataset
@@ -133,7 +133,7 @@ def wraps(share: Share) -> bool:
 
 def _stand_in(loader: Any, skipped: int) -> Any:
     return torch.utils.data.DataLoader(
-        _Rest(loader, skipped), batch_size=None, collate_fn=as_it_is, generator=torch.Generator()
+        _Rest(loader, skipped), batch_size=None, collate_fn=as_it_is, generator=workers_generator()
     )
 
 

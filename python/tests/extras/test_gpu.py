@@ -1,0 +1,41 @@
+"""The loader beside a GPU. These tests are skipped without one."""
+
+from __future__ import annotations
+
+import pytest
+import torch
+
+from strongroom.torch import DataLoader, StreamingDataset
+
+pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs a GPU")
+
+
+class Numbers(list[int]):
+    fingerprint = "numbers"
+
+    def read(self, indexes):
+        return [self[index] for index in indexes]
+
+
+def test_the_default_device_may_be_a_gpu():
+    loader = DataLoader(StreamingDataset(Numbers(range(8)), 2))
+    with torch.device("cuda"):
+        assert sorted(torch.cat(list(loader)).tolist()) == list(range(8))
+
+
+def test_an_augmentation_on_the_gpu_resumes_and_leaves_the_training_alone():
+    def augment(number):
+        return number + torch.rand((), device="cuda")
+
+    def loader():
+        return DataLoader(StreamingDataset(Numbers(range(8)), 2, augment, seed=1))
+
+    before = torch.cuda.get_rng_state()
+    first = loader()
+    batches = iter(first)
+    next(batches)
+    state, wanted = first.state_dict(), next(batches)
+    assert torch.equal(torch.cuda.get_rng_state(), before)
+    resumed = loader()
+    resumed.load_state_dict(state)
+    assert torch.equal(next(iter(resumed)), wanted)
