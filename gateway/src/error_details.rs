@@ -5,6 +5,9 @@ use s3s::{S3Error, S3ErrorCode};
 use std::borrow::Cow;
 use types::reason::Reason;
 
+/// The most bytes in one element of an error. It holds the longest key with its bucket, and a message about them.
+const MAX_QUOTED_BYTES: usize = 2 << 10;
+
 /// Travels as the source of an [`S3Error`].
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ErrorDetail {
@@ -59,4 +62,12 @@ pub(crate) fn reason_value(reason: Reason) -> HeaderValue {
 pub(crate) fn with_header(mut error: S3Error, name: HeaderName, value: HeaderValue) -> S3Error {
     error.set_headers(HeaderMap::from_iter([(name, value)]));
     error
+}
+
+/// Cuts a text of an error short, because it may quote megabytes of a request.
+pub(crate) fn bounded(text: &str) -> Cow<'_, str> {
+    if text.len() <= MAX_QUOTED_BYTES {
+        return text.into();
+    }
+    format!("{}...", &text[..text.floor_char_boundary(MAX_QUOTED_BYTES)]).into()
 }

@@ -1,7 +1,7 @@
 //! XML answers and errors, as IAM and STS document them.
 
 use super::Api;
-use crate::error_details::reason_value;
+use crate::error_details::{bounded, reason_value};
 use crate::iso_date::iso_date;
 use crate::xml::escape;
 use bytes::Bytes;
@@ -220,7 +220,7 @@ impl IamError {
             true => "Receiver",
             false => "Sender",
         };
-        let (code, message) = (self.code, escape(&self.message));
+        let (code, message) = (self.code, escape(&bounded(&self.message)));
         let namespace = api.namespace();
         let document = format!(
             "<ErrorResponse xmlns=\"{namespace}\"><Error><Type>{kind}</Type><Code>{code}</Code>\

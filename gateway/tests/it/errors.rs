@@ -1,6 +1,7 @@
 //! Errors as S3 documents them: status, code, and what else their documents and headers say.
 
-use crate::cluster::World;
+use crate::cluster::{ACCESS_KEY, World};
+use crate::iam::iam;
 use crate::wire::{Ask, ask};
 
 /// What an error says about its request.
@@ -340,6 +341,41 @@ async fn errors_say_what_is_wrong() {
         if expected.code == "MalformedXML" {
             assert_eq!(reply.all("Message"), [malformed]);
         }
+    }
+}
+
+/// An error quotes a bounded part of its request.
+/// Method: a long text in the path, the query, a header, a document, a list of objects and a form of IAM.
+#[tokio::test]
+async fn errors_stay_short() {
+    let world = World::new().await;
+    let at = world.address;
+    assert_eq!(ask("PUT", "/bucket").send(at).await.status, 200);
+    let (long, huge) = ("a".repeat(12_000), "a".repeat(500_000));
+    let parts = format!(
+        "<CompleteMultipartUpload><Part><PartNumber>{huge}</PartNumber></Part></CompleteMultipartUpload>"
+    );
+    let cors = format!(
+        "<CORSConfiguration><CORSRule><AllowedMethod>{long}</AllowedMethod><AllowedOrigin>*</AllowedOrigin>\
+         </CORSRule></CORSConfiguration>"
+    );
+    let delete =
+        format!("<Delete><Object><Key>{huge}</Key><VersionId>{huge}</VersionId></Object></Delete>");
+    for (number, request) in (1..).zip([
+        ask("GET", format!("/bucket/{long}")),
+        object("GET", "versionId", &long),
+        object("GET", "uploadId", &long),
+        put("x-amz-storage-class", &long),
+        object("POST", "uploadId", "UPLOAD").body(parts),
+        bucket("PUT", "cors").body(cors),
+        bucket("POST", "delete").body(delete),
+        iam(ACCESS_KEY, &[("Action", "GetUser"), ("UserName", &long)]),
+        iam(ACCESS_KEY, &[("Action", &long)]),
+    ]) {
+        let reply = request.send(at).await;
+        assert!(reply.text().contains("<Error>"), "request {number}");
+        let length = reply.body.len();
+        assert!(length < 8 << 10, "request {number}: {length} bytes");
     }
 }
 

@@ -7,7 +7,7 @@
 //! Most elements repeat what the client has sent, so they are taken from the request, and an error only has to name the
 //! argument that it is about.
 
-use crate::error_details::ErrorDetail;
+use crate::error_details::{ErrorDetail, bounded};
 use crate::s3::protocol::error_message::message;
 use crate::s3::protocol::request::{Request, joined_header};
 use crate::s3::protocol::response::{HOST_ID, Response, XML, empty, typed};
@@ -62,7 +62,7 @@ fn document(request: &Request, error: &S3Error) -> String {
     all.push(("HostId", HOST_ID.clone()));
     let all: String = all
         .iter()
-        .map(|(name, text)| xml::element(name, text))
+        .map(|(name, text)| xml::element(name, &bounded(text)))
         .collect();
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?><Error>{all}</Error>")
 }

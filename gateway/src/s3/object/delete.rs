@@ -9,6 +9,7 @@
 use super::lock::bypasses_governance;
 use super::new_object::permit_condition;
 use crate::auth::action::{DELETE_OBJECT, DELETE_OBJECT_VERSION, versioned};
+use crate::error_details::bounded;
 use crate::events::object_events::ObjectChange;
 use crate::s3::call::{Call, Payload};
 use crate::s3::gate::{Access, Change, Object, Permit, SeenBucket};
@@ -92,8 +93,9 @@ fn objects_response(
     let mut deleted = Vec::new();
     let mut errors = Vec::new();
     for (object, outcome) in outcomes {
-        let key = Some(xml::mask_control_characters(object.key));
-        let version_id = object.version_id.map(xml::mask_control_characters);
+        let quoted = |text: &str| xml::mask_control_characters(bounded(text).into_owned());
+        let key = Some(quoted(&object.key));
+        let version_id = object.version_id.as_deref().map(quoted);
         match outcome {
             Ok(_) if quiet => {}
             Ok(DeletedObject { version, marker }) => deleted.push(ShownDeletion {
