@@ -124,6 +124,7 @@ async fn an_aborted_upload_is_gone() {
         delimiter: None,
         after: None,
         after_upload: None,
+        after_position: None,
         limit: 1000,
     };
     let page = client.uploads(list.clone()).await.unwrap();

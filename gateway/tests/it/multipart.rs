@@ -1,10 +1,12 @@
 //! Multipart uploads.
 
 use crate::cluster::{FOREIGN_KEY, World};
+use crate::notifications::PATIENCE;
 use crate::wire::{Ask, Reply, ask, exchange, now, signed_chunks};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
 const MIB: usize = 1 << 20;
 /// The smallest length of a part that is not the last.
@@ -19,7 +21,10 @@ pub(crate) struct Lab {
 
 impl Lab {
     pub(crate) async fn new() -> Self {
-        let world = World::new().await;
+        Self::on(World::new().await).await
+    }
+
+    pub(crate) async fn on(world: World) -> Self {
         let at = world.address;
         assert_eq!(ask("PUT", "/bucket").send(at).await.status, 200);
         Self { world, at }
@@ -430,6 +435,35 @@ async fn uploads_are_listed() {
     let mut foreign = list();
     foreign.access_key = FOREIGN_KEY.into();
     assert_eq!(foreign.send(lab.at).await.status, 404);
+}
+
+/// A listing goes on behind the upload that has ended a page, also once that upload is gone.
+/// Method: abort it, and ask until a marker without a position shows that its rows are swept.
+#[tokio::test]
+async fn a_listing_outlives_its_marker() {
+    let lab = Lab::new().await;
+    let mut began = Vec::new();
+    for _ in 0..4 {
+        began.push(lab.begin("key", &[]).await);
+    }
+    let list = || ask("GET", "/bucket").query("uploads", "");
+    let page = list().query("max-uploads", "2").send(lab.at).await;
+    let marker = page.all("NextUploadIdMarker").concat();
+    let abort = ask("DELETE", "/bucket/key").query("uploadId", &began[1]);
+    assert_eq!(abort.send(lab.at).await.status, 204);
+    let after = async |marker: &str| {
+        let next = list().query("key-marker", "key");
+        let page = next.query("upload-id-marker", marker).send(lab.at).await;
+        page.all("UploadId")
+    };
+    let deadline = Instant::now() + PATIENCE;
+    while after(&began[1]).await.len() < 3 {
+        assert!(Instant::now() < deadline, "the upload is not swept");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert_eq!(after(&marker).await, began[2..]);
+    // A damaged position leaves no upload out.
+    assert_eq!(after(&format!("{marker}00")).await, lab.uploads().await);
 }
 
 /// Every checksum of S3 is stored for the parts and for the object, in every possible kind.

@@ -72,6 +72,8 @@ pub enum RowKind {
     Upload,
     /// The sealed data of the part with this number.
     Part(u32),
+    /// The position of an upload among those of its key. It is given to clients, and never stored.
+    UploadPosition,
 }
 
 impl RowKind {
@@ -81,6 +83,7 @@ impl RowKind {
             Self::Tags => 2,
             Self::Upload => 4,
             Self::Part(_) => 5,
+            Self::UploadPosition => 9,
         }
     }
 
@@ -88,7 +91,7 @@ impl RowKind {
     fn number(self) -> Option<u32> {
         match self {
             Self::Part(number) => Some(number),
-            Self::Attributes | Self::Tags | Self::Upload => None,
+            Self::Attributes | Self::Tags | Self::Upload | Self::UploadPosition => None,
         }
     }
 }

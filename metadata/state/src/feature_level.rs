@@ -65,7 +65,7 @@
 //! 11      audit trails are kept on the data disks, under keys that the rows have
 //!         members are also stored by their group, and holders by their attached policy
 //!         data set versions have inputs
-//! 12      an object names the upload that made it, so that a repeated completion gets the first answer
+//! 12      an object in parts keeps the sequencer of its event; markers in listings of uploads have a position
 //!         shards stay while the newest scheduled backup names them
 //!         nothing new is made for an owner who has been removed
 //! ```
@@ -264,7 +264,9 @@ pub const REVERSED_PAIRS: u32 = 11;
 pub const RESEALED_TRANSFERS: u32 = 11;
 /// Data set versions have inputs.
 pub const LINEAGE: u32 = 11;
-/// An object names the multipart upload that made it.
+/// Markers in listings of uploads have a position.
+pub const UPLOAD_POSITIONS: u32 = 12;
+/// An object in parts keeps the sequencer of its event, for a repeated completion.
 pub const REPEATED_COMPLETIONS: u32 = 12;
 /// Shards stay while the newest complete scheduled backup names them.
 pub const HELD_SHARDS: u32 = 12;

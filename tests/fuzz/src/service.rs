@@ -297,6 +297,7 @@ impl metadata_calls::Fake for Service {
         self.of_objects(Ok(UploadPage {
             entries: Vec::new(),
             truncated: false,
+            position: None,
         }))
     }
 

@@ -148,6 +148,7 @@ impl State {
         UploadPage {
             entries: entries.collect(),
             truncated: false,
+            position: None,
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::auth::action::{LIST_BUCKET, LIST_BUCKET_VERSIONS};
 use crate::auth::caller::Requester;
 use crate::auth::decision::Clearance;
 use crate::s3::protocol::error::ToS3;
+use bytes::Bytes;
 use client::{BucketError, ListError};
 use messages::accounts::AccessKeyState;
 use messages::metadata::{
@@ -272,6 +273,7 @@ impl Permit<Listing> {
         &self,
         after: Option<String>,
         after_upload: Option<VersionId>,
+        after_position: Option<Bytes>,
         limit: u32,
     ) -> Result<UploadPage, ListError> {
         let (prefix, delimiter) = self.bounds();
@@ -281,6 +283,7 @@ impl Permit<Listing> {
             delimiter,
             after,
             after_upload,
+            after_position,
             limit,
         };
         self.read(|client, _| client.uploads(list)).await

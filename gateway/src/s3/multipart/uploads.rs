@@ -14,6 +14,7 @@ use crate::s3::protocol::headers::timestamp;
 use crate::s3::protocol::paging::{KeyEncoding, page_limit};
 use crate::s3::protocol::response::{self, Response, WithHeaders, no_content};
 use crate::xml;
+use bytes::Bytes;
 use messages::metadata::{Upload, UploadEntry, UploadPage};
 use s3s::dto::{
     ChecksumAlgorithm, ChecksumType, CommonPrefix, CreateMultipartUploadOutput, Initiator,
@@ -108,12 +109,18 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
         request.text("key-marker")?,
         request.text("upload-id-marker")?,
     );
-    let after_upload = parse_upload_marker(after.as_deref(), upload_marker.as_deref())?;
+    let marker = parse_upload_marker(after.as_deref(), upload_marker.as_deref())?;
+    let (after_upload, position) = marker.unzip();
     let permit = call
         .permit(Access::new(LIST_BUCKET_MULTIPART_UPLOADS, listing))
         .await?;
     let page = permit
-        .uploads(after.clone(), after_upload, limit.unsigned_abs())
+        .uploads(
+            after.clone(),
+            after_upload,
+            position.flatten(),
+            limit.unsigned_abs(),
+        )
         .await
         .map_err(ToS3::to_s3)?;
     let (next_key, next_upload) = next_markers(&page);
@@ -144,31 +151,46 @@ pub(crate) async fn list(call: &Call) -> S3Result<Response> {
         encoding_type: encoding.name(),
         is_truncated: Some(truncated),
         next_key_marker: next_key.map(|key| encoding.write(key)),
-        next_upload_id_marker: next_upload.map(|upload| upload.to_string()),
+        next_upload_id_marker: next_upload,
         uploads: Some(uploads),
         common_prefixes: Some(prefixes),
         ..Default::default()
     })
 }
 
-/// Reads `upload-id-marker`, which is ignored without a key marker, as on S3.
-fn parse_upload_marker(key: Option<&str>, upload: Option<&str>) -> S3Result<Option<VersionId>> {
-    let upload = upload.filter(|upload| !upload.is_empty() && key.is_some());
-    let parse = |upload| {
-        VersionId::parse(upload)
-            .ok_or_else(|| invalid_argument("upload-id-marker", "Invalid uploadId marker."))
+/// Reads `upload-id-marker`, which is ignored without a key marker, as on S3. It is the id of an upload, perhaps with a
+/// `-` and the upload's [position](UploadPage::position) in hex.
+fn parse_upload_marker(
+    key: Option<&str>,
+    marker: Option<&str>,
+) -> S3Result<Option<(VersionId, Option<Bytes>)>> {
+    let parse = |marker: &str| match marker.split_once('-') {
+        Some((id, position)) => Some((
+            VersionId::parse(id)?,
+            Some(hex::decode(position).ok()?.into()),
+        )),
+        None => Some((VersionId::parse(marker)?, None)),
     };
-    upload.map(parse).transpose()
+    match marker {
+        Some(marker) if !marker.is_empty() && key.is_some() => parse(marker)
+            .map(Some)
+            .ok_or_else(|| invalid_argument("upload-id-marker", "Invalid uploadId marker.")),
+        _ => Ok(None),
+    }
 }
 
 /// Where the next page begins.
-fn next_markers(page: &UploadPage) -> (Option<String>, Option<VersionId>) {
-    match page.entries.last().filter(|_| page.truncated) {
-        None => (None, None),
-        Some(UploadEntry::CommonPrefix(prefix)) => (Some(prefix.clone()), None),
-        Some(UploadEntry::Upload(upload)) => {
-            (Some(upload.key.as_str().to_owned()), Some(upload.id))
+fn next_markers(page: &UploadPage) -> (Option<String>, Option<String>) {
+    match page.entries.last() {
+        Some(UploadEntry::CommonPrefix(prefix)) if page.truncated => (Some(prefix.clone()), None),
+        Some(UploadEntry::Upload(upload)) if page.truncated => {
+            let marker = match &page.position {
+                Some(position) => format!("{}-{}", upload.id, hex::encode(position)),
+                None => upload.id.to_string(),
+            };
+            (Some(upload.key.as_str().to_owned()), Some(marker))
         }
+        _ => (None, None),
     }
 }
 
@@ -206,7 +228,13 @@ mod tests {
             (None, None, Ok(None)),
             (Some("k"), None, Ok(None)),
             (Some("k"), Some(""), Ok(None)),
-            (Some("k"), Some(text.as_str()), Ok(Some(id))),
+            (Some("k"), Some(text.as_str()), Ok(Some((id, None)))),
+            (
+                Some("k"),
+                Some(&format!("{id}-01ff")),
+                Ok(Some((id, Some(vec![1, 255].into())))),
+            ),
+            (Some("k"), Some(&format!("{id}-x")), Err("InvalidArgument")),
             (None, Some("whatever"), Ok(None)),
             (Some("k"), Some("whatever"), Err("InvalidArgument")),
         ] {

@@ -184,6 +184,9 @@ pub struct ListUploads {
     pub after: Option<String>,
     /// With `after`: also the uploads of that key that come after this one.
     pub after_upload: Option<VersionId>,
+    /// With `after_upload`: the [`UploadPage::position`] of the page that it has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_position: Option<Bytes>,
     /// The most entries. 0 to 1000.
     pub limit: u32,
 }
@@ -223,4 +226,7 @@ pub struct UploadPage {
     pub entries: Vec<UploadEntry>,
     /// Whether there are more.
     pub truncated: bool,
+    /// If an upload ends a truncated page: its sealed position. The next page begins there even if the upload is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<Bytes>,
 }

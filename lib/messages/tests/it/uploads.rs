@@ -116,6 +116,7 @@ fn requests_of_uploads() {
             delimiter: Some("/".into()),
             after: Some("train/a".into()),
             after_upload: Some(upload()),
+            after_position: None,
             limit: 1000,
         },
     );
@@ -145,6 +146,7 @@ fn answers_of_uploads() {
                 UploadEntry::Upload(begun()),
             ],
             truncated: false,
+            position: None,
         },
     );
 }

@@ -141,6 +141,24 @@ impl BucketKey {
         self.open(RowKind::Upload, key, upload, sealed)
     }
 
+    /// Seals the revision at which an upload began. Revisions count the changes at all labels, so no client may read one.
+    pub fn seal_upload_position(&self, key: &ObjectKey, upload: VersionId, began: u64) -> Bytes {
+        let context = self.context(RowKind::UploadPosition, key, upload);
+        row::seal_row(&*self.provider, &self.row, &context, &began.to_be_bytes())
+    }
+
+    /// `None`: it is not the position of this upload.
+    pub fn open_upload_position(
+        &self,
+        key: &ObjectKey,
+        upload: VersionId,
+        sealed: &[u8],
+    ) -> Option<u64> {
+        let context = self.context(RowKind::UploadPosition, key, upload);
+        let plain = row::open_row(&*self.provider, &self.row, &context, sealed).ok()?;
+        Some(u64::from_be_bytes(plain[..].try_into().ok()?))
+    }
+
     /// Seals a part's facts.
     pub fn seal_part(
         &self,

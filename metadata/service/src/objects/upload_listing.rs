@@ -1,22 +1,24 @@
 //! Lists the parts of an upload, and the uploads of a bucket.
 
 use super::Objects;
+use bytes::Bytes;
 use messages::metadata::{
     ListParts, ListUploads, MetadataError, PartPage, Upload, UploadEntry, UploadPage, UploadedPart,
 };
 use metadata_core::errors::report_damaged;
 use metadata_core::keyring::BucketKey;
+use metadata_state::feature_level::UPLOAD_POSITIONS;
 use metadata_state::queries::datasets::storing_bucket;
 use metadata_state::queries::listing::RowEntry;
 use metadata_state::queries::manifest::ManifestError;
 use metadata_state::queries::object_list::MAX_ENTRIES;
 use metadata_state::queries::upload_queries::{self, MAX_PART_NUMBER, PartRowPage};
 use metadata_state::store::{Store, StoreError};
-use metadata_state::tables::{BUCKETS, UploadRow};
+use metadata_state::tables::{BUCKETS, KEKS, UploadKey, UploadRow};
 use seal::row;
 use std::collections::HashMap;
 use std::sync::Arc;
-use types::id::BucketId;
+use types::id::{BucketId, VersionId};
 use types::name::ObjectKey;
 
 /// Most parts in one page: all that an upload can have.
@@ -84,19 +86,26 @@ impl Objects {
             return Err(MetadataError::Malformed(text));
         }
         let bucket = request.bucket;
+        let after_began = self.open_position(&request).await?;
         let list = move |store: &Store| {
             if !BUCKETS.contains(store, &request.bucket)? {
                 return Ok(Err(MetadataError::NoSuchBucket));
             }
-            upload_queries::list_uploads(store, &request).map(Ok)
+            upload_queries::list_uploads(store, &request, after_began).map(Ok)
         };
         let page = self.core.read(list).await??;
+        let position = match page.entries.last() {
+            Some(RowEntry::Row(last)) if page.truncated => {
+                self.seal_position(&last.0, last.1.upload).await?
+            }
+            _ => None,
+        };
         let mut entries = Vec::with_capacity(page.entries.len());
         for entry in page.entries {
             entries.push(match entry {
                 RowEntry::CommonPrefix(prefix) => UploadEntry::CommonPrefix(prefix),
                 RowEntry::Row(upload) => {
-                    let (key, row) = *upload;
+                    let ((_, key, _), row) = *upload;
                     UploadEntry::Upload(self.open_upload(bucket, &key, &row).await?)
                 }
             });
@@ -104,7 +113,47 @@ impl Objects {
         Ok(UploadPage {
             entries,
             truncated: page.truncated,
+            position,
         })
+    }
+
+    /// `None` while gateways of an earlier build may serve, which would refuse a marker with a position.
+    async fn seal_position(
+        &self,
+        (bucket, key, began): &UploadKey,
+        upload: VersionId,
+    ) -> Result<Option<Bytes>, MetadataError> {
+        if !self.core.has_reached_level(UPLOAD_POSITIONS).await? {
+            return Ok(None);
+        }
+        let row = self.core.bucket_row(*bucket).await?;
+        let sealer = self.core.bucket_key(*bucket, row.kek_version).await?;
+        Ok(Some(sealer.seal_upload_position(key, upload, *began)))
+    }
+
+    /// The revision in a request's position. `None`: it has none, or one that no key of the bucket opens any more.
+    async fn open_position(&self, request: &ListUploads) -> Result<Option<u64>, MetadataError> {
+        let (Some(after), Some(upload), Some(sealed)) = (
+            &request.after,
+            request.after_upload,
+            &request.after_position,
+        ) else {
+            return Ok(None);
+        };
+        let (Ok(key), Ok(version)) = (ObjectKey::try_from(after.clone()), row::kek_version(sealed))
+        else {
+            return Ok(None);
+        };
+        let kek = (request.bucket, version);
+        if !self
+            .core
+            .read_few(move |store| KEKS.contains(store, &kek))
+            .await?
+        {
+            return Ok(None);
+        }
+        let opener = self.core.bucket_key(request.bucket, version).await?;
+        Ok(opener.open_upload_position(&key, upload, sealed))
     }
 
     async fn open_upload(

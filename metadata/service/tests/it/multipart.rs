@@ -445,6 +445,7 @@ async fn uploads_are_listed_in_order() {
         delimiter: None,
         after: Some("b".to_owned()),
         after_upload: Some(second),
+        after_position: None,
         limit: 1,
     };
     let page = gateway.server.list_uploads(list.clone()).await.unwrap();
@@ -470,6 +471,7 @@ async fn all_uploads(
         delimiter: delimiter.map(str::to_owned),
         after: None,
         after_upload: None,
+        after_position: None,
         limit,
     };
     let mut all = Vec::new();

@@ -142,6 +142,7 @@ async fn uploads_end_with_their_label() {
         delimiter: None,
         after: None,
         after_upload: None,
+        after_position: None,
         limit: 1000,
     });
     assert_eq!(listed.await.unwrap().entries.len(), 1);

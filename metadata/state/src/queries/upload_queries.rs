@@ -132,33 +132,35 @@ pub fn list_parts(
     Ok(Some(page))
 }
 
-/// Reads one page of uploads: in order of key, then by when they began.
+/// Reads one page of uploads: in order of key, then by when they began. `after_began` is the revision at which the
+/// upload in `after_upload` began, if the request tells it.
 ///
 /// # Errors
 /// When the store is broken.
 pub fn list_uploads(
     rows: &impl Rows,
     list: &ListUploads,
-) -> Result<RowPage<(ObjectKey, UploadRow)>, StoreError> {
+    after_began: Option<u64>,
+) -> Result<RowPage<(UploadKey, UploadRow)>, StoreError> {
     let scope = ListingScope::new(list.bucket, &list.prefix, list.delimiter.as_deref());
-    let (Some(end), Some(from)) = (scope.end(), start(rows, list, &scope)?) else {
+    let (Some(end), Some(from)) = (scope.end(), start(rows, list, after_began, &scope)?) else {
         return Ok(RowPage::empty());
     };
     let first = first_unfenced(rows, list.bucket)?;
     let seek = |from: Vec<u8>| {
         let from = from.as_slice().min(end.as_slice());
         let uploads = UPLOADS.entries_between(rows, from, &end);
-        uploads
-            .filter(move |row| !matches!(row, Ok(((_, _, began), _)) if *began < first))
-            .map(|row| row.map(|((_, key, _), upload)| (key, upload)))
+        uploads.filter(move |row| !matches!(row, Ok(((_, _, began), _)) if *began < first))
     };
-    scope.page(list.limit, seek(from), seek, |(key, _)| key)
+    scope.page(list.limit, seek(from), seek, |((_, key, _), _)| key)
 }
 
-/// Where the page begins. If the upload in `after` is unknown, the page begins after all uploads of its key.
+/// Where the page begins. If nothing tells when the upload in `after_upload` began, the page begins with the first
+/// upload of its key, so that none is left out.
 fn start(
     rows: &impl Rows,
     list: &ListUploads,
+    after_began: Option<u64>,
     scope: &ListingScope<'_>,
 ) -> Result<Option<Vec<u8>>, StoreError> {
     let Some(after) = list.after.as_deref().filter(|after| !after.is_empty()) else {
@@ -173,7 +175,9 @@ fn start(
     let began = VERSION_IDS.get(rows, &upload)?.and_then(|row| row.began);
     let mut from = row_key_prefix(list.bucket, after);
     from.extend(KEY_END);
-    let next = began.map_or(0, |began| began.saturating_add(1));
+    let next = began
+        .or(after_began)
+        .map_or(0, |began| began.saturating_add(1));
     next.write(&mut from);
     Ok(Some(from.max(scope.first_row_key())))
 }

@@ -140,6 +140,7 @@ async fn all_about(
         delimiter: None,
         after: None,
         after_upload: None,
+        after_position: None,
         limit: 10,
     };
     let set_tags = SetTags {
