@@ -169,14 +169,14 @@ impl Notifications {
     }
 
     /// Later events have higher ones. They follow the clock, so that those of several gateways can be compared.
-    fn next_sequencer(&self) -> String {
+    fn next_sequencer(&self) -> u64 {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         let order = Ordering::Relaxed;
         let later = |last: u64| Some(now.max(last.saturating_add(1)));
         let last = self.last_sequencer.try_update(order, order, later);
         let last = last.unwrap_or_else(|last| last);
-        format!("{:016X}", now.max(last.saturating_add(1)))
+        now.max(last.saturating_add(1))
     }
 }
 
@@ -186,17 +186,31 @@ impl ObjectEvents {
     /// # Errors
     /// They could not be written. The client has to repeat its request.
     pub(crate) async fn report(&self, change: ObjectChange<'_>) -> S3Result<()> {
-        match &self.0 {
-            Some(reporter) => reporter.report(change).await,
-            None => Ok(()),
+        self.report_as(self.next_sequencer(), change).await
+    }
+
+    /// A sequencer for [`Self::report_as`]. `None`: nothing is reported about this object.
+    pub(crate) fn next_sequencer(&self) -> Option<u64> {
+        Some(self.0.as_ref()?.notifications.next_sequencer())
+    }
+
+    /// As [`Self::report`], for a change that may be reported twice. Subscribers recognise a duplicate by its sequencer.
+    pub(crate) async fn report_as(
+        &self,
+        sequencer: Option<u64>,
+        change: ObjectChange<'_>,
+    ) -> S3Result<()> {
+        match (&self.0, sequencer) {
+            (Some(reporter), Some(sequencer)) => reporter.report(sequencer, change).await,
+            _ => Ok(()),
         }
     }
 }
 
 impl Reporter {
-    async fn report(&self, change: ObjectChange<'_>) -> S3Result<()> {
+    async fn report(&self, sequencer: u64, change: ObjectChange<'_>) -> S3Result<()> {
         let name = change.event_name();
-        let sequencer = self.notifications.next_sequencer();
+        let sequencer = format!("{sequencer:016X}");
         let mut records: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for rule in self.rules.all() {
             if rule.covers(&self.key) && rule.reports(&name) {

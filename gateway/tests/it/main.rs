@@ -52,6 +52,7 @@ mod proxies;
 mod quotas;
 mod recalled_buckets;
 mod regions;
+mod repeated_completions;
 mod server;
 mod settings;
 mod shares;

@@ -101,7 +101,7 @@ async fn world(target: &Target, folder: &Path, max_waiting: usize) -> World {
     world
 }
 
-async fn configure(at: SocketAddr, events: &[&str], more: &str) -> Reply {
+pub(crate) async fn configure(at: SocketAddr, events: &[&str], more: &str) -> Reply {
     let events = events.iter().map(|event| format!("<Event>{event}</Event>"));
     let document = format!(
         "<NotificationConfiguration><QueueConfiguration><Id>one</Id>\
@@ -224,7 +224,7 @@ async fn events_name_their_request() {
     }
 }
 
-/// A repeated completion of an upload reports the same event as the first.
+/// A repeated completion of an upload reports the same event as the first, so that its sequencer shows the duplicate.
 /// Method: complete an upload twice while versioning is suspended.
 #[tokio::test]
 async fn repeated_completions_report_the_same() {
@@ -259,14 +259,8 @@ async fn repeated_completions_report_the_same() {
     }
     assert_eq!(target.events(2).await.len(), 2);
     let received = target.received.lock().expect("whole").clone();
-    let objects = received.iter().map(|event| {
-        let mut object = event["s3"]["object"].clone();
-        let fields = object.as_object_mut().expect("an object");
-        assert!(fields.remove("sequencer").is_some());
-        object
-    });
-    let objects: Vec<Value> = objects.collect();
-    assert_eq!(objects[0], objects[1]);
+    assert!(received[0]["s3"]["object"]["sequencer"].is_string());
+    assert_eq!(received[0]["s3"], received[1]["s3"]);
 }
 
 /// Events wait for a target that is away, also while the gateway is stopped. They arrive in order.

@@ -96,6 +96,10 @@ impl<'r> Lookup<'r> {
         })
     }
 
+    pub(crate) fn is_waived(&self, key: Key) -> bool {
+        self.context.is_waived(self.keys.name(key))
+    }
+
     /// The value for a variable, which stands for exactly one.
     pub(crate) fn single(&self, key: Key) -> Option<&str> {
         match self.values(key) {

@@ -60,6 +60,12 @@ pub trait Context {
     /// The values of a key, which is given in lower case, such as `aws:sourceip` or `s3:existingobjecttag/project`.
     /// Empty: the request has no such key.
     fn values(&self, key: &str) -> Vec<String>;
+
+    /// Whether conditions on this key are waived: they then hold in a statement that allows, and fail in one that
+    /// denies. That is for a request which changes nothing, and repeats one whose values are no longer known.
+    fn is_waived(&self, _key: &str) -> bool {
+        false
+    }
 }
 
 /// The context of a request without any condition keys.

@@ -48,10 +48,17 @@ impl Statement {
     /// Whether it applies to a request. `by_name` is for [`Principals::include`].
     pub(crate) fn applies(&self, asked: &Asked<'_>, by_name: bool) -> bool {
         let lookup = &asked.lookup;
+        let holds = |condition: &Condition| {
+            if lookup.is_waived(condition.key) {
+                self.effect == Effect::Allow
+            } else {
+                condition.holds(lookup)
+            }
+        };
         asked.action.is_in(self.actions, lookup)
             && self.principals.include(asked.principal, by_name)
             && asked.resource.is_in(self.resources, self.effect, lookup)
-            && self.conditions.iter().all(|one| one.holds(lookup))
+            && self.conditions.iter().all(holds)
     }
 }
 

@@ -49,6 +49,10 @@ pub struct Attributes {
     /// Of an imported object: what tells the importer that its source has not changed. Copies have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_stamp: Option<String>,
+    /// Of an object in parts whose bucket has notifications: the sequencer of its event, which a repeated completion
+    /// reports again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequencer: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased: Option<Box<Erasure>>,
     /// Only on the way to a metadata server, which takes it out.

@@ -9,12 +9,14 @@
 //! site.rs       the cluster and its users
 //! directory.rs  the people who sign in with a token
 //! events.rs     events, which no request asks for
+//! repetitions.rs  the writing rows, repeated and overlapped
 //! ```
 
 mod cell;
 mod closing;
 mod directory;
 mod events;
+mod repetitions;
 mod scene;
 mod site;
 mod way;

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 
 from .. import contents
-from ..findings import Inconclusive
+from ..findings import Inconclusive, Promise
 from ..life import Life
 from ..model import BUCKETS, KEYS, Bucket, Entry, Name
 from ..s3 import CLIENT_KEY, Response
@@ -158,13 +158,16 @@ def begin_upload(life: Life, bucket: Bucket, key: str) -> None:
 
 @step("objects", 1, lambda life: [it for it in life.writable() if it.upload])
 def complete_upload(life: Life, bucket: Bucket) -> None:
-    """A new label or a destruction may have aborted the upload."""
+    """A new label or a destruction may have aborted the upload. The request is sent twice."""
     (key, upload, etag, entry), bucket.upload = bucket.upload, None
     parts = {"Parts": [{"PartNumber": 1, "ETag": etag}]}
-    response = life.s3(
-        bucket, "complete_multipart_upload", Key=key, UploadId=upload, MultipartUpload=parts
-    )
-    note_write(bucket, key, entry, clear(response))
+    request = {"Key": key, "UploadId": upload, "MultipartUpload": parts}
+    first = clear(life.s3(bucket, "complete_multipart_upload", **request))
+    note_write(bucket, key, entry, first)
+    again = life.s3(bucket, "complete_multipart_upload", **request, IfNoneMatch="*")
+    life.must(bucket.site, again, "a repeated CompleteMultipartUpload")
+    if any(again.fields.get(it) != first.fields.get(it) for it in ("ETag", "VersionId")):
+        life.report(Promise.TRUE, "a repetition gets the first answer", f"{first}, then {again}")
 
 
 def versioning_changes(life: Life) -> Iterator[tuple[Bucket, str]]:

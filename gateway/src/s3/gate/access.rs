@@ -154,8 +154,7 @@ impl Change {
         (text.len() <= MAX_KEPT_BYTES).then_some(text)
     }
 
-    /// What an upload was begun with. Of one that is completed, or that an earlier build has begun, only the encryption
-    /// is known.
+    /// What an upload was begun with. If that was not kept, only the encryption is known.
     pub(super) fn of_upload(attributes: &Attributes) -> Self {
         let kept = attributes.begun_with.as_deref();
         let kept = kept.and_then(|text| serde_json::from_str(text).ok());

@@ -35,14 +35,24 @@ const AWS_HEADER_KEYS: [&str; 10] = [
 ];
 const DAY_MS: u64 = 86_400_000;
 
+/// What a decision knows about an upload.
+pub(super) enum KnownUpload {
+    Open {
+        initiator: String,
+        begun_with: Change,
+    },
+    /// It was completed or aborted, or never existed. An upload never opens again, so an access to it changes nothing.
+    Ended,
+}
+
 /// The condition keys for one decision.
 pub(super) struct Conditions<'c> {
     pub(super) global: GlobalKeys<'c>,
     pub(super) signature: Option<&'c Signature>,
     pub(super) scope: Scope<'c>,
     pub(super) change: &'c Change,
-    /// What the upload was begun with, if the access is about one and a policy asks for that.
-    pub(super) begun_with: Option<&'c Change>,
+    /// The upload, if the access is about one and a policy asks for what it writes.
+    pub(super) upload: Option<&'c KnownUpload>,
     /// The tags of the object, if a policy asks for them.
     pub(super) tags: Option<&'c Tags>,
 }
@@ -66,14 +76,27 @@ impl Context for Conditions<'_> {
         if let Some(value) = self.of_scope(name).or_else(|| self.of_request(name)) {
             return vec![value];
         }
-        let mut values = match (of_change(self.change, name), self.begun_with) {
-            (values, Some(begun_with)) if values.is_empty() => of_change(begun_with, name),
+        let mut values = match (of_change(self.change, name), self.upload) {
+            (values, Some(KnownUpload::Open { begun_with, .. })) if values.is_empty() => {
+                of_change(begun_with, name)
+            }
             (values, _) => values,
         };
         if name == "x-amz-server-side-encryption-aws-kms-key-id" {
             values.extend(self.spellings_of_key(&values));
         }
         values
+    }
+
+    /// A repeated completion must get the first answer. What its upload began with is gone by then, and the tags under
+    /// its key are those of its own object.
+    fn is_waived(&self, key: &str) -> bool {
+        let describes_object = |name: &str| {
+            let mut prefixes = CHANGE_KEYS.into_iter().chain([EXISTING_TAGS]);
+            prefixes.any(|prefix| key.starts_with(prefix)) && self.of_request(name).is_none()
+        };
+        matches!(self.upload, Some(KnownUpload::Ended))
+            && key.strip_prefix("s3:").is_some_and(describes_object)
     }
 }
 
@@ -219,9 +242,12 @@ mod tests {
         let mut begun_with = Change::default();
         begun_with.tags = Tags(vec![("Team".into(), "a b".into())]);
         begun_with.lock.retention = Some(retention);
-        let begun_with = begun_with
-            .with("x-amz-acl", Some("private"))
-            .creating(false);
+        let open = KnownUpload::Open {
+            initiator: "someone".into(),
+            begun_with: begun_with
+                .with("x-amz-acl", Some("private"))
+                .creating(false),
+        };
         let (change, tags) = (
             Change::default().creating(true),
             Tags(vec![("Class".into(), "open".into())]),
@@ -248,7 +274,7 @@ mod tests {
                 signature: Some(&signature),
                 scope,
                 change: &change,
-                begun_with: matches!(scope, Scope::Upload(_)).then_some(&begun_with),
+                upload: matches!(scope, Scope::Upload(_)).then_some(&open),
                 tags: matches!(scope, Scope::Object(_)).then_some(&tags),
             };
             conditions.values(key).join(",")

@@ -9,7 +9,7 @@
 
 use super::access::{Change, Listing, NO_CHANGE, Need, OpenUpload, Scope};
 use super::asker::Asker;
-use super::conditions::{CHANGE_KEYS, Conditions, EXISTING_TAGS};
+use super::conditions::{CHANGE_KEYS, Conditions, EXISTING_TAGS, KnownUpload};
 use super::settings::AccessSettings;
 use super::stamp::Stamp;
 use crate::auth::acl::{AclRule, granted};
@@ -20,9 +20,7 @@ use crate::auth::decision::{
 use crate::s3::protocol::error::ToS3;
 use crate::s3::protocol::version::version_in;
 use client::{GetError, RecalledBuckets};
-use messages::metadata::{
-    Bucket, BucketSetting, ListParts, LookupRange, ObjectGuards, ObjectVersion, Versioning,
-};
+use messages::metadata::{Bucket, BucketSetting, ListParts, ObjectGuards};
 use policy::{Decision, Policy};
 use s3s::S3Result;
 use std::sync::Arc;
@@ -70,12 +68,6 @@ pub(super) enum Answer {
     Denied,
     /// Only the list of the object or the initiator of the upload could allow it, and there is no such thing.
     Missing,
-}
-
-/// What a decision knows about an upload.
-struct KnownUpload {
-    initiator: Option<String>,
-    begun_with: Change,
 }
 
 impl SeenBucket {
@@ -181,7 +173,8 @@ impl Asker {
                 guards = Some(self.guards(bucket, scope).await?);
             }
             let mut upload = None;
-            if CHANGE_KEYS.into_iter().any(asks) {
+            // After the tags: if they are those of the upload's own object, the upload is seen to have ended.
+            if guards.is_some() || CHANGE_KEYS.into_iter().any(asks) {
                 upload = Some(self.upload(bucket, scope).await?);
             }
             let known = (
@@ -231,10 +224,13 @@ impl Asker {
                         Some(known) => known,
                         None => self.upload(bucket, scope).await?,
                     };
-                    match upload.and_then(|upload| upload.initiator) {
-                        None => return Ok(Answer::Missing),
-                        Some(id) if is_caller(Some(&id)) => AclGrant::ToCaller,
-                        Some(_) => AclGrant::Nothing,
+                    let Some(KnownUpload::Open { initiator, .. }) = upload else {
+                        return Ok(Answer::Missing);
+                    };
+                    if is_caller(Some(&initiator)) {
+                        AclGrant::ToCaller
+                    } else {
+                        AclGrant::Nothing
                     }
                 }
                 _ => AclGrant::Nothing,
@@ -328,7 +324,7 @@ impl Asker {
             signature: self.identity.signature.as_ref(),
             scope: question.scope,
             change: question.change,
-            begun_with: upload.map(|upload| &upload.begun_with),
+            upload,
             tags: guards.map(|guards| &guards.tags),
         };
         let requester = self.requester();
@@ -397,10 +393,13 @@ impl Asker {
         guards.await.map_err(ToS3::to_s3)
     }
 
-    /// `None`: the access is about no upload that exists.
+    /// `None`: the access is not about an upload.
     async fn upload(&self, bucket: &Bucket, scope: Scope<'_>) -> S3Result<Option<KnownUpload>> {
-        let Scope::Upload(OpenUpload { key, id: Some(id) }) = scope else {
+        let Scope::Upload(OpenUpload { key, id }) = scope else {
             return Ok(None);
+        };
+        let Some(id) = id else {
+            return Ok(Some(KnownUpload::Ended));
         };
         let list = ListParts {
             bucket: bucket.id,
@@ -409,34 +408,13 @@ impl Asker {
             after: 0,
             limit: 0,
         };
-        let found = match self
-            .scope(self.client().parts(list))
-            .await
-            .map(|page| page.upload)
-        {
-            Ok(Some(open)) => Ok((Some(open.owner), open.attributes)),
-            // A client that has lost the response completes its upload again.
-            Ok(None) => {
-                let version = (bucket.versioning != Versioning::Unversioned)
-                    .then_some(ObjectVersion::Id(*id));
-                let head = self
-                    .client()
-                    .head_version(bucket, key, version, LookupRange::Nothing);
-                self.scope(head).await.map(|head| (None, head.attributes))
-            }
-            Err(error) => Err(error),
-        };
-        match found {
-            Ok((initiator, attributes)) => Ok(Some(KnownUpload {
-                initiator,
-                begun_with: Change::of_upload(&attributes),
+        let page = self.scope(self.client().parts(list)).await;
+        match page.map(|page| page.upload) {
+            Ok(Some(open)) => Ok(Some(KnownUpload::Open {
+                begun_with: Change::of_upload(&open.attributes),
+                initiator: open.owner,
             })),
-            Err(
-                GetError::NoSuchUpload
-                | GetError::NoSuchObject
-                | GetError::NoSuchVersion
-                | GetError::DeleteMarker { .. },
-            ) => Ok(None),
+            Ok(None) | Err(GetError::NoSuchUpload) => Ok(Some(KnownUpload::Ended)),
             Err(error) => Err(error.to_s3()),
         }
     }

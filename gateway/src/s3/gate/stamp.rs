@@ -60,7 +60,7 @@ impl Permit<Object> {
             signature: asker.identity.signature.as_ref(),
             scope: Scope::Whole,
             change: &NO_CHANGE,
-            begun_with: None,
+            upload: None,
             tags: None,
         };
         let mut policies = Vec::new();

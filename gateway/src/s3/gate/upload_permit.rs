@@ -50,7 +50,23 @@ impl Permit<OpenUpload> {
             .await
         {
             Ok(head) if head.version == upload => Ok(head),
-            Ok(_) | Err(GetError::NoSuchVersion) => Err(GetError::NoSuchUpload),
+            Ok(_) | Err(GetError::NoSuchVersion | GetError::NoSuchObject) => {
+                Err(GetError::NoSuchUpload)
+            }
+            // Versioning was turned on meanwhile.
+            Err(GetError::DeleteMarker { .. }) => Err(GetError::NoSuchUpload),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Whether the key shows the object that the upload has become.
+    pub(crate) async fn is_current(&self) -> Result<bool, GetError> {
+        let (key, upload) = self.name(GetError::NoSuchUpload)?;
+        let head = self
+            .read(|client, bucket| client.head_version(bucket, &key, None, LookupRange::Nothing));
+        match head.await {
+            Ok(head) => Ok(head.version == upload),
+            Err(GetError::NoSuchObject | GetError::DeleteMarker { .. }) => Ok(false),
             Err(error) => Err(error),
         }
     }

@@ -7,15 +7,18 @@
 //! ```
 //!
 //! No data is moved, and nothing is visible before that command. The metadata service refuses the command if a part has
-//! changed since the lookup. Completing an upload twice succeeds as long as the object exists, because a client that
-//! lost the response sends the request again.
+//! changed since the lookup.
+//!
+//! A client repeats the request if the response is lost or slow, so two attempts may overlap. As long as the object
+//! exists, every attempt gets the same answer. The first attempt may have ended between its commit and its event, so a
+//! repetition reports that event again: with the same sequencer, and only while the key shows the object.
 
 use super::part_selection::{CompletionClaims, are_all_parts, select_parts};
 use crate::auth::action::PUT_OBJECT;
 use crate::checksum::DeclaredChecksum;
 use crate::checksum::multipart::DEFAULT_CHOICE;
 use crate::error_details::invalid_argument;
-use crate::events::object_events::{ObjectChange, ObjectEvents, ObjectState};
+use crate::events::object_events::{ObjectChange, ObjectState};
 use crate::s3::call::{Call, MAX_ATTEMPTS, Payload, take_turn};
 use crate::s3::gate::{Access, Change, OpenUpload, Permit};
 use crate::s3::object::new_object::{CONDITION_HEADERS, permit_condition};
@@ -83,11 +86,15 @@ pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response
             if !are_all_parts(&named, &page.parts) {
                 return Err(S3ErrorCode::InvalidPart.into());
             }
-            // The client may repeat the request because the event could not be written.
             let object = completed_before(&permit, customer.as_ref()).await?;
-            return object
-                .answer(request, &permit, customer.as_ref(), &events)
-                .await;
+            if let Some(next) = events.next_sequencer()
+                && permit.is_current().await.map_err(ToS3::to_s3)?
+            {
+                // Below level 12, an object does not keep its sequencer.
+                let sequencer = object.attributes.sequencer.unwrap_or(next);
+                events.report_as(Some(sequencer), object.event()).await?;
+            }
+            return object.response(request, &permit, customer.as_ref());
         };
         // As on S3, the customer's key is only needed if the upload has a checksum.
         if customer.is_some() || open.checksum.is_some() {
@@ -100,6 +107,7 @@ pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response
             etag: selected.etag,
             checksums: selected.checksum.into_iter().collect(),
             begun_with: None,
+            sequencer: events.next_sequencer(),
             declared_sha256: declared_sha256.clone(),
             mark_check: mark_check(request)?,
             ..open.attributes
@@ -122,38 +130,48 @@ pub(crate) async fn complete(call: &Call, payload: Payload) -> S3Result<Response
                     parts,
                     version: stored.name_in(permit.bucket()),
                 };
-                return object
-                    .answer(request, &permit, customer.as_ref(), &events)
-                    .await;
+                let sequencer = object.attributes.sequencer;
+                events.report_as(sequencer, object.event()).await?;
+                return object.response(request, &permit, customer.as_ref());
             }
             // A missing upload may have become an object in the meantime.
             Err(PutError::PartChanged | PutError::NoSuchUpload) => {}
-            Err(error) => return Err(error.to_s3()),
+            Err(error @ (PutError::SlowDown(_) | PutError::OutcomeUnknown(_))) => {
+                return Err(error.to_s3());
+            }
+            // The object of an overlapping attempt may be the cause, as under `If-None-Match`.
+            Err(error) => {
+                let page = permit.parts(0, 0).await.map_err(ToS3::to_s3)?;
+                if page.upload.is_some() {
+                    return Err(error.to_s3());
+                }
+            }
         }
     }
     Err(S3ErrorCode::OperationAborted.into())
 }
 
 impl CompletedObject {
-    /// Reports the object, and describes it to the client.
-    async fn answer(
+    fn event(&self) -> ObjectChange<'_> {
+        let state = ObjectState {
+            length: self.length.get(),
+            etag: &self.attributes.etag,
+            version: self.version,
+        };
+        ObjectChange::Created(EVENT, state)
+    }
+
+    fn response(
         self,
         request: &Request,
         permit: &Permit<OpenUpload>,
         customer: Option<&CustomerKey>,
-        events: &ObjectEvents,
     ) -> S3Result<Response> {
         let Self {
             attributes,
             version,
             ..
         } = self;
-        let state = ObjectState {
-            length: self.length.get(),
-            etag: &attributes.etag,
-            version,
-        };
-        events.report(ObjectChange::Created(EVENT, state)).await?;
         let key = xml::mask_control_characters(permit.key().clone().into());
         let response = response::xml_with(|xml| {
             xml.element_with_ns("CompleteMultipartUploadResult", NAMESPACE, |xml| {

@@ -17,6 +17,7 @@ use metadata_core::keyring::BucketKey;
 use metadata_core::keyring::sealed_values::{PartFacts, UploadFacts};
 use metadata_state::command::request_digest::RequestDigest;
 use metadata_state::command::{self, NamespaceCommand};
+use metadata_state::feature_level::REPEATED_COMPLETIONS;
 use metadata_state::queries::manifest::{ManifestRowDraft, draft_manifest};
 use metadata_state::queries::upload_queries::MAX_PART_NUMBER;
 use metadata_state::reply::Reply;
@@ -169,6 +170,9 @@ impl Objects {
         mut request: CompleteUpload,
     ) -> Result<WallTime, MetadataError> {
         let purpose = take_purpose(&mut request.attributes);
+        if !self.core.has_reached_level(REPEATED_COMPLETIONS).await? {
+            request.attributes.sequencer = None;
+        }
         let row = self.core.bucket_row(request.bucket).await?;
         let sealer = self
             .core
