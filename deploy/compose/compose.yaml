@@ -7,6 +7,11 @@
 
 name: strongroom
 
+# Keys in swap would outlive a destruction. With cgroup v2, equal limits allow no swap. These are beyond any host's memory.
+x-no-swap: &no-swap
+  mem_limit: 1048576g
+  memswap_limit: 1048576g
+
 x-server: &server
   image: ${IMAGE:-localhost/strongroom:latest}
   # The other hosts connect to the servers at the host's own address.
@@ -19,6 +24,7 @@ x-server: &server
     - no-new-privileges:true
     # Allows io_uring. Without it, threads serve the disks.
     - seccomp=../container/seccomp.json
+  <<: *no-swap
   ulimits:
     nofile: 262144
     memlock: -1
@@ -73,6 +79,7 @@ services:
   # On one host, with COMPOSE_PROFILES=replication and REPLICATE_TO=SITE in `.env`.
   replication:
     image: ${IMAGE:-localhost/strongroom:latest}
+    <<: *no-swap
     profiles: [replication]
     network_mode: host
     restart: unless-stopped

@@ -148,6 +148,11 @@ fn servers_are_not_swapped() {
     for unit in ROLES.map(|(_, unit)| unit).into_iter().chain([UNIT]) {
         assert!(unit.lines().any(|line| line == "MemorySwapMax=0"));
     }
+    let compose = include_str!("../../deploy/compose/compose.yaml");
+    let value = |key| compose.lines().find_map(|line| line.strip_prefix(key));
+    assert!(value("  mem_limit: ").is_some_and(|it| Some(it) == value("  memswap_limit: ")));
+    let count = |text| compose.matches(text).count();
+    assert_eq!(count("<<: *no-swap"), count(" image: "));
 }
 
 /// The service starts after its disks are mounted, and also if one of them is missing. The unit sets what the service
