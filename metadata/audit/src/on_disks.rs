@@ -41,6 +41,15 @@ impl Audit {
         let seldom = Schedule::every(TIDY_INTERVAL).first_after(FIRST_TIDY);
         jobs.start("old pieces of the audit", seldom, self, Tidying);
     }
+
+    /// Whether the data disks are known to have every record of this server.
+    pub async fn is_trail_on_disks(&self) -> bool {
+        let Some(recorder) = self.recorder.get() else {
+            return true;
+        };
+        recorder.trail.head().records == 0
+            || recorder.flush_to_disks().await == Some(recorder.trail.head())
+    }
 }
 
 impl CallAudit {

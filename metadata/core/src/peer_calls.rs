@@ -8,6 +8,7 @@
 //! | `/raft/trail-page` | [`TrailPageRequest`] | [`PeerPage`], from every server |
 //! | `/raft/settings` | nothing | the values in the server's file, once it has the cluster's; from every server |
 //! | `/raft/erased` | [`RingKeyRemoval`] | nothing, once it is in the log |
+//! | `/raft/removed` | the id of the server that is called | nothing, once it has accepted that the cluster has removed it |
 //! | `/raft/jobs` | nothing | the records of its background jobs; from every server |
 //! | `/raft/backups` | nothing | the backups that the server has or finds off site, or why it cannot list them; from every server |
 
@@ -32,8 +33,10 @@ pub const KEYS_REMOVED_PATH: &str = "/raft/erased";
 pub const SETTINGS_PATH: &str = "/raft/settings";
 pub const BACKUPS_PATH: &str = "/raft/backups";
 pub const JOBS_PATH: &str = "/raft/jobs";
+pub const REMOVAL_PATH: &str = "/raft/removed";
 /// All of them.
-pub const PEER_PATHS: [&str; 9] = [
+pub const PEER_PATHS: [&str; 10] = [
+    REMOVAL_PATH,
     JOBS_PATH,
     BACKUPS_PATH,
     RING_PATH,

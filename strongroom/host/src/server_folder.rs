@@ -16,6 +16,7 @@
 //! before-restore-*/  a metadata server that was here before a restore
 //! moved-members      where the metadata servers are, for the first start after most of them have moved
 //! begun              the server has had a log: if the log is missing, it was lost
+//! removed            the number of a metadata server that the cluster has removed: it erases its keys, rows and log
 //! operator.pem, profile.toml   of the first server: certificate and connection file of the first operator
 //! certificates/      certificates of operators and monitors that were made here, until the cluster knows them
 //! ```
@@ -30,6 +31,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 pub const MOVED_MEMBERS: &str = "moved-members";
+/// How the name of a folder begins that holds a server from before a restore.
+pub const SET_ASIDE: &str = "before-restore-";
 
 #[derive(Clone)]
 pub struct ServerFolder {
@@ -167,6 +170,10 @@ impl ServerFolder {
         self.own.join("begun")
     }
 
+    pub fn removed_marker(&self) -> PathBuf {
+        self.own.join("removed")
+    }
+
     /// Moves a stopped metadata server into a new subfolder, and returns that. Its backups and the operator's own files
     /// stay. `None`: there is no server.
     pub fn set_aside(&self, subfolder: &str) -> Result<Option<PathBuf>> {
@@ -188,6 +195,7 @@ impl ServerFolder {
             self.audit(),
             self.certificates(),
             self.begun_marker(),
+            self.removed_marker(),
             self.moved_members(),
             self.joining_key(),
             self.certificate(),

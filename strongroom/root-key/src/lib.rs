@@ -43,7 +43,8 @@ use jobs::Jobs;
 use metadata::server_secrets::{AuthorityKey, KeyFiles, ServerSecrets};
 use seal::RootKey;
 use serde::{Deserialize, Serialize};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::io::Read;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -321,12 +322,13 @@ fn put_in_place(home: &ServerFolder) -> Result<()> {
     Ok(fs::File::open(home.folder())?.sync_all()?)
 }
 
-/// The file system may keep the old bytes elsewhere. A link is left alone, since it may be a copy that somebody keeps.
-fn overwrite(key: &Path) -> io::Result<()> {
+/// Overwrites a file of keys with zeros. The file system may keep the old bytes elsewhere. A link is left alone, since it may
+/// be a copy that somebody keeps.
+pub fn overwrite(key: &Path) -> io::Result<()> {
     let found = fs::symlink_metadata(key)?;
     if found.is_file() && found.nlink() == 1 && !found.permissions().readonly() {
         let file = fs::File::options().write(true).open(key)?;
-        file.write_all_at(&[0; 32], 0)?;
+        io::copy(&mut io::repeat(0).take(found.len()), &mut &file)?;
         file.sync_all()?;
     }
     Ok(())

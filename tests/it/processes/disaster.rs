@@ -262,11 +262,12 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
     put(&early).await;
 
     // d takes the place of a, so the ring key is replaced.
-    hall.run(&[
-        "deploy",
-        "apply",
-        &describe(hall, &["a", "b", "c", "d"], "a"),
-    ]);
+    let without_a = describe(hall, &["a", "b", "c", "d"], "a");
+    let left = hall.attempt(&["deploy", "apply", &without_a]);
+    let notes = String::from_utf8_lossy(&left.stderr);
+    assert!(left.status.success(), "{left:?}");
+    assert!(notes.contains("/a/metadata/backups stays"), "{notes}");
+    assert!(!hall.folder.join("a/metadata/slot").exists());
     let file = describe(hall, &["b", "c", "d"], "");
     assert_settings(hall, &["b", "c", "d"]);
     await_ring(3);

@@ -1,5 +1,7 @@
 //! Metadata servers as separate processes that join, are removed, killed and restarted.
 
+mod retired;
+
 use super::content;
 use crate::support::{self, MIB, Refusal, make_bucket};
 use aws_sdk_s3::Client;

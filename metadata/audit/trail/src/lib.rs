@@ -32,6 +32,7 @@ mod writer;
 pub use copier::TrailCopier;
 pub use follower::TrailFollower;
 pub use mover::{Retention, TrailMover};
+pub use packer::pack_all;
 pub use store::{Replicas, StoreFuture, StoredFiles, StoredTrail, TrailDisks, TrailStore};
 pub use writer::Allowance;
 

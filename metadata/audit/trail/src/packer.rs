@@ -8,12 +8,36 @@ use super::compact::CompactBuilder;
 use super::files::{TrailFile, TrailSealing, file_name, file_numbers};
 use disk::DiskIo;
 use metadata_raft::frame_file::{FrameError, FrameFile, FrameFileKind};
+use seal::{Provider, StorageKey};
 use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
 use types::ByteCount;
 
 /// An unfinished compact file.
 const UNFINISHED: &str = "packing";
+
+/// Makes all files of a closed trail compact, so that the trail key opens them without the server's storage key.
+///
+/// # Errors
+/// When the disk fails.
+pub async fn pack_all(
+    disk: Arc<dyn DiskIo>,
+    provider: Arc<dyn Provider>,
+    storage: StorageKey,
+) -> Result<(), FrameError> {
+    let packer = Packer {
+        disk,
+        sealing: TrailSealing::new(provider, storage),
+        names: Arc::default(),
+    };
+    for number in file_numbers(packer.disk.as_ref()).await? {
+        let file = packer.open(number).await?;
+        if file.is_some_and(|file| file.kind != FrameFileKind::CompactTrail) {
+            packer.replace(number).await?;
+        }
+    }
+    Ok(())
+}
 
 pub(super) struct Packer {
     pub(super) disk: Arc<dyn DiskIo>,

@@ -50,7 +50,8 @@ use messages::{
 use metadata_audit::PendingRecord;
 use metadata_core::peer_calls::{
     BACKUPS_PATH, JOBS_PATH, KEY_DISCLOSURE_PATH, KEYS_REMOVED_PATH, KeyDisclosure, PEER_PATHS,
-    RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH, TRAIL_PATH,
+    REMOVAL_PATH, RING_PATH, RingKeyTransfer, SETTINGS_PATH, TRAIL_BEGINS_PATH, TRAIL_PAGE_PATH,
+    TRAIL_PATH,
 };
 use metadata_raft::{Network, RaftCallHandler};
 use parking_lot::Mutex;
@@ -285,6 +286,16 @@ async fn serve(
     }
     if path == JOBS_PATH {
         return make_response(StatusCode::OK, codec::encode(&server.core.jobs.records()));
+    }
+    if path == REMOVAL_PATH {
+        let accepted = match codec::decode(body) {
+            Ok(removed) => registrar.accept_removal(removed).await,
+            Err(error) => Err(MetadataError::Malformed(error.to_string())),
+        };
+        return match accepted {
+            Ok(()) => make_response(StatusCode::OK, codec::encode(&())),
+            Err(error) => make_response(StatusCode::CONFLICT, error.to_string()),
+        };
     }
     if path == RING_PATH {
         let taken = codec::decode::<RingKeyTransfer>(body)

@@ -5,6 +5,7 @@
 //! joiner   -> enrol:   uses the number, in the log; gets an id, and a certificate for its own key
 //!                      a metadata server also gets the ring keys and the authority's key, from this server's key file
 //! server   -> renew:   gets a new certificate for the same identity
+//! leader   -> tells a removed metadata server, which then erases its keys
 //! ```
 
 mod applied_rows;
@@ -14,6 +15,7 @@ mod member_removal;
 mod raising;
 mod readers;
 mod readmission;
+mod removal_notice;
 mod server_names;
 mod settings_report;
 mod tokens;
@@ -39,10 +41,12 @@ use metadata_core::rows::read_servers;
 use metadata_raft::{MembershipError, RaftNode};
 use metadata_state::tables::{NODES, NodeRow};
 use readmission::ReadmissionGate;
+use removal_notice::RemovalNotices;
 use rpc::AddressResolver;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::watch;
 use types::{DiskId, NodeId};
 
 /// How often removed servers and withdrawn certificates are looked up.
@@ -57,6 +61,7 @@ pub struct Registrar {
     pub(crate) gate: Arc<ReadmissionGate>,
     /// Empty if this server cannot call the disks.
     trails: OnceLock<Arc<DiskTrails>>,
+    is_removed: watch::Sender<bool>,
 }
 
 impl Registrar {
@@ -85,6 +90,7 @@ impl Registrar {
             backups,
             gate,
             trails: OnceLock::new(),
+            is_removed: watch::Sender::default(),
         });
         if registrar.member.config.is_some() {
             let census = MemberCensus(Arc::downgrade(&registrar.backups));
@@ -116,6 +122,8 @@ impl Registrar {
                 &self.ring_keys,
                 Rotation::default(),
             );
+            let schedule = Schedule::every(removal_notice::INTERVAL).pause_first();
+            (self.server().core).lead("notices of removal", schedule, self, || RemovalNotices);
         }
         let seldom = Schedule::every(10 * POLL_INTERVAL).first_after(POLL_INTERVAL);
         jobs.start("lag of replication", seldom, &self.member, LagMetrics);

@@ -180,6 +180,8 @@ impl Registrar {
         self.server().fleet.remove_server(node).await?;
         self.certificates.learn();
         tracing::warn!(%node, "the server is no more of the cluster");
+        // The operator may stop it next. The leader repeats a notice that fails.
+        drop(self.notify_removed(Some(node)).await);
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use cli::output::json_text::write_json;
 use host::files::{self, FileAccess};
 use host::server_addresses::ServerAddresses;
-use host::server_folder::ServerFolder;
+use host::server_folder::{SET_ASIDE, ServerFolder};
 use host::stdout::write_line;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -40,7 +40,7 @@ pub(crate) struct PointOptions {
 }
 
 pub(crate) fn set_aside(options: &SetAsideOptions) -> Result<()> {
-    let subfolder = format!("before-restore-{}", host::date::now()?.0 / 1000);
+    let subfolder = format!("{SET_ASIDE}{}", host::date::now()?.0 / 1000);
     let moved_to = ServerFolder::at(&options.data)?.set_aside(&subfolder)?;
     if options.json {
         return write_json(&SetAsideReport { moved_to });

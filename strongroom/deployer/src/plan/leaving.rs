@@ -2,7 +2,9 @@
 
 use super::planner::Planner;
 use crate::description::{Machine, ROLES};
+use crate::remote::Server;
 use crate::state::ClusterState;
+use crate::steps::{Input, Step};
 use messages::admin::ServerRole;
 use types::NodeId;
 
@@ -123,6 +125,25 @@ impl Planner<'_> {
             self.plan.replaces_ring_key |= role == ServerRole::Metadata;
             let stop = self.commands.stop.clone();
             self.service("stops", &stop, (machine, role));
+            if role == ServerRole::Metadata {
+                let left = Server {
+                    commands: self.commands,
+                    machine,
+                    role,
+                };
+                self.plan.steps.push(left.erasure(server.node));
+            }
         }
+    }
+}
+
+impl Server<'_> {
+    /// Has a removed and stopped metadata server erase what it has not erased by itself, and name what stays.
+    pub(crate) fn erasure(&self, node: NodeId) -> Step {
+        let config = self.config_file();
+        let is_gone = self.commands.as_user(&["test", "!", "-e", &config]);
+        let words = ["metadata", "--config", &config, "--removed", &node.number()];
+        let command = format!("{is_gone} || {}", self.commands.program(&words));
+        self.step("erases its keys, rows and log", command, Input::Nothing)
     }
 }

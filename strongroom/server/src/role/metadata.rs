@@ -6,11 +6,13 @@
 //!
 //! The log says which servers are members. A server that has joined waits until an operator adds it. On shutdown it
 //! hands over leadership first. If its part in Raft stops for good, the process ends, so that systemd starts it again.
-//! A server that is found reverted starts again within the process, and gets everything from the leader.
+//! A server that is found reverted starts again within the process, and gets everything from the leader. A server that the
+//! cluster has removed erases its keys and ends (`retirement.rs`).
 
 use super::audit_sinks::{ArchiveConfig, ArchiveSink, S3TrailStore, SyslogConfig, SyslogSink};
 use super::metadata_args::MetadataArgs;
 use super::metadata_settings::{MetadataSettings, server_config};
+use super::retirement::{self, LastTrail};
 use crate::admin::OPERATORS;
 use crate::admin::name_cache::NameCache;
 use crate::admin::report::{HealthEndpoint, ReadyWhen, Report, member_addresses};
@@ -40,12 +42,13 @@ use metadata::{Pace, RegistrarConfig, Replica, ReplicaConfig, ServerConfig};
 use parking_lot::Mutex;
 use root_key::Patience;
 use rpc::{AddressBook, FallbackAddresses};
+use seal::StorageKey;
 use std::borrow::Borrow;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use types::HostAddress;
 use types::cluster_settings::Setting;
+use types::{HostAddress, NodeId};
 
 /// How often a new server looks whether it is a member.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -61,6 +64,10 @@ pub struct Options {
     /// here or in an environment variable
     #[arg(long, value_name = "FILE", env = "STRONGROOM_CONFIG")]
     config: Option<PathBuf>,
+    /// The cluster has removed this server: erase its keys and rows, and end. For `deploy`, since a stopped server gets no
+    /// notice
+    #[arg(long, value_name = "SERVER", hide = true)]
+    removed: Option<NodeId>,
     #[command(flatten)]
     keys: MetadataArgs,
 }
@@ -73,6 +80,8 @@ pub struct RunningMetadataServer {
     identity: Identity,
     home: ServerFolder,
     settings: ServerSettings,
+    /// Seals its log and its audit trail.
+    storage: StorageKey,
     _lock: FolderLock,
 }
 
@@ -154,6 +163,7 @@ impl RunningMetadataServer {
         root_key::finish_change(&home, Patience::Server).await?;
         let keys = root_key::open(&home, Patience::Server).await?;
         let secrets = ServerSecrets::open(&keys, &*provider, identity.cluster, node)?;
+        let storage = secrets.storage.clone();
         files::make_folder(&home.log())?;
         let log =
             disk::open(&home.log(), EngineChoice::Auto).context("opening the log's folder")?;
@@ -204,6 +214,7 @@ impl RunningMetadataServer {
             identity,
             home,
             settings,
+            storage,
             _lock: lock,
         })
     }
@@ -334,6 +345,16 @@ impl RunningMetadataServer {
         }
         self.replica.stop().await;
     }
+
+    /// Stops a server that the cluster has removed.
+    async fn stop_for_good(self) -> LastTrail {
+        self.replica.stop().await;
+        if self.replica.server().audit.is_trail_on_disks().await {
+            LastTrail::OnDisks
+        } else {
+            LastTrail::OnlyHere(self.storage)
+        }
+    }
 }
 
 /// The log can learn new addresses only once a quorum has found each other.
@@ -386,10 +407,20 @@ pub fn load_authority(home: &ServerFolder, secrets: &ServerSecrets) -> Result<Au
 
 /// Runs the server to its end.
 pub fn run(options: Options) -> Result<()> {
-    super::run_server("metadata", serve(options))
+    // The runtime ends before anything is erased, so that no task still writes.
+    let (Ending::Removed(trail), home, backups) = super::run_server("metadata", serve(&options))?
+    else {
+        return Ok(());
+    };
+    let _lock = home.lock()?;
+    if let Some(node) = options.removed {
+        retirement::mark(&home, node)?;
+    }
+    retirement::finish(&home, &backups, trail)
 }
 
-async fn serve(options: Options) -> Result<()> {
+/// Returns how the server has ended, its folder, and its folder of backups.
+async fn serve(options: &Options) -> Result<(Ending, ServerFolder, PathBuf)> {
     // First, so that a signal during the start is not lost.
     let mut stop = ShutdownSignal::new()?;
     let read = || {
@@ -397,14 +428,19 @@ async fn serve(options: Options) -> Result<()> {
             .context("reading the configuration")
     };
     let config = read()?;
+    let home = config.home.clone();
+    let backups = config.backups.clone().unwrap_or_else(|| home.backups());
+    if options.removed.is_some() || retirement::is_marked(&home)? {
+        return Ok((Ending::Removed(None), home, backups));
+    }
     super::metadata_memory::limit_waste(config.sizes);
     // Before anything is counted: counters that exist earlier are never shown.
     let metrics = MetricsRecorder::install();
     let mut ending = serve_once(start(config), metrics.clone(), &mut stop).await?;
-    while ending == Ending::Reverted {
+    while matches!(ending, Ending::Reverted) {
         ending = serve_once(start_again(read), metrics.clone(), &mut stop).await?;
     }
-    Ok(())
+    Ok((ending, home, backups))
 }
 
 /// A server, and the addresses for its admin API and its health.
@@ -432,10 +468,11 @@ async fn start_again(read: impl Fn() -> Result<MetadataSettings>) -> Result<Star
     }
 }
 
-#[derive(PartialEq, Eq)]
 enum Ending {
     Stopped,
     Reverted,
+    /// By the cluster. `None`: the server has not run in this process.
+    Removed(Option<LastTrail>),
 }
 
 async fn serve_once(
@@ -462,21 +499,31 @@ async fn serve_once(
     write_endpoints(&endpoints.collect::<Vec<_>>())?;
     let ending = tokio::select! {
         () = stop.received() => Ending::Stopped,
+        () = running.replica.registrar().removed() => Ending::Stopped,
         written = running.write_marker_once_member() => written.map(|()| Ending::Stopped)?,
         why = running.replica.node().stopped() => {
             ensure!(running.replica.node().is_reverted(), "the metadata server has stopped: {why}");
             Ending::Reverted
         }
     };
-    let stopping = async {
+    let closing = async {
         health.drain();
         health.shutdown().await;
         admin.shutdown().await;
+    };
+    if running.replica.registrar().is_removed() {
+        retirement::mark(&running.home, running.replica.node().id())?;
+        closing.await;
+        return Ok(Ending::Removed(Some(running.stop_for_good().await)));
+    }
+    let stopping = async {
+        closing.await;
         running.stop().await;
     };
-    match ending {
-        Ending::Stopped => stop.wait_for(stopping).await,
-        Ending::Reverted => stopping.await,
+    if matches!(ending, Ending::Stopped) {
+        stop.wait_for(stopping).await;
+    } else {
+        stopping.await;
     }
     Ok(ending)
 }

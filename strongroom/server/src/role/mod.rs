@@ -4,6 +4,7 @@
 //! ```text
 //! metadata.rs           one metadata server      metadata_settings.rs   its configuration
 //! metadata_memory.rs    what its process gives back to the system
+//! retirement.rs         what it erases once the cluster has removed it
 //! shared_settings.rs    the part of it that a restored or joining server takes over
 //! audit_sinks/          its audit records, for an archive and a SIEM
 //! storage.rs            one storage server       storage_part.rs        disks and their upkeep
@@ -32,6 +33,7 @@ pub mod metadata_settings;
 pub(crate) mod process_config;
 mod processor_load;
 mod remembered_servers;
+mod retirement;
 mod row_engine;
 pub mod shared_settings;
 pub mod storage;
@@ -43,7 +45,7 @@ use host::runtime::block_on;
 use types::ClusterId;
 
 /// Runs a server to its end, with logs, traces and as many open files as the system allows.
-pub(crate) fn run_server(role: &str, serve: impl Future<Output = Result<()>>) -> Result<()> {
+pub(crate) fn run_server<T>(role: &str, serve: impl Future<Output = Result<T>>) -> Result<T> {
     let traces = TraceExporter::start(role)?;
     crate::logging::start(traces.as_ref());
     crate::panics::watch();

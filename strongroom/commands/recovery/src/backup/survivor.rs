@@ -4,7 +4,7 @@ use super::kept_keys::ServerKeys;
 use super::source::OpenedBackup;
 use anyhow::{Context, Result};
 use host::config_file::read_config;
-use host::server_folder::ServerFolder;
+use host::server_folder::{SET_ASIDE, ServerFolder};
 use messages::admin::ServerRole;
 use metadata::raft::{BackupBuilder, BlockSealer, LogPosition, is_row_file};
 use server::role::shared_settings::SharedSettings;
@@ -12,9 +12,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use types::ClusterId;
-
-/// How `metadata set-aside` names the folder of an old server.
-const SET_ASIDE: &str = "before-restore-";
 
 pub struct Survivor {
     home: ServerFolder,
