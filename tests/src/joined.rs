@@ -297,15 +297,7 @@ impl Joined {
     /// Replaces all metadata servers by one that starts from a backup, with the option that names the kept keys, and the
     /// notes of the storage servers. The other servers get its address.
     pub fn restore(&mut self, backup: &Path, kept: [&str; 2]) -> Result<u64> {
-        for (_, server) in &mut self.metadata {
-            server.end_at_once();
-        }
-        self.metadata.clear();
-        self.first = self.folder.join("metadata-restored");
-        let (home, listen) = (self.first.clone(), self.listen()?);
-        let (backup, data) = (text(backup), text(&home));
-        let paths = ["--backup", &backup, kept[0], kept[1], "--data", &data];
-        let at = ["--listen", &listen, "--admin", ANY];
+        self.end_metadata();
         let mut noted = Vec::new();
         for server in &self.storage {
             for entry in fs::read_dir(server.folder())? {
@@ -325,7 +317,23 @@ impl Joined {
         } else {
             &[]
         };
-        let restore = [&["metadata", "restore"][..], &paths, &at, all, &noted].concat();
+        let source = ["--backup", &text(backup), kept[0], kept[1]];
+        self.restore_from(&[&source[..], all, &noted].concat())
+    }
+
+    fn end_metadata(&mut self) {
+        for (_, mut server) in self.metadata.drain(..) {
+            server.end_at_once();
+        }
+    }
+
+    /// The same with the options that name the state and the keys.
+    pub fn restore_from(&mut self, source: &[&str]) -> Result<u64> {
+        self.end_metadata();
+        self.first = self.folder.join("metadata-restored");
+        let (home, listen) = (self.first.clone(), self.listen()?);
+        let at = ["--data", &text(&home), "--listen", &listen, "--admin", ANY];
+        let restore = [&["metadata", "restore"][..], &at, source].concat();
         let output = place::run(&self.program, &restore)?;
         let message = String::from_utf8(output.stdout)?;
         ensure!(message.contains("\naccess "), "who is let in? {message}");

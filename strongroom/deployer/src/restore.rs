@@ -9,14 +9,13 @@
 //! ```
 //!
 //! Nothing changes before the checks have passed, and nothing is deleted. If the restored server already runs, the command
-//! goes on at `point`.
+//! goes on at `point`. A dry run ends after the checks with a rehearsal, and also works while the cluster serves.
 
 mod first_server;
-mod newest_state;
 mod outcome;
 mod own_key;
 
-use super::data_disks::DataDisks;
+use super::data_disks::{self, DataDisks};
 use super::description::ClusterDescription;
 use super::remote::{Server, on_each, reach};
 use super::{perform, plan, state, take_back, warn};
@@ -31,22 +30,18 @@ use host::runtime::block_on;
 use host::stdout::write_line;
 use messages::AdminService;
 use messages::admin::ServerRole::{self, Gateway, Metadata, Storage};
-use metadata::{AccessList, ArchivedGroupTable, OpenAccessListError};
-use newest_state::{CopyOptions, Remains};
 use own_key::OwnKeys;
 use recovery_commands::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use recovery_commands::backup::key_folder::KeyFolder;
+use recovery_commands::backup::newest_state::{CopyOptions, Remains};
 use recovery_commands::backup::shard_check::ShardCheck;
 use recovery_commands::backup::source::{BackupSource, OpenedBackup};
 use recovery_commands::backup::survivor::Survivor;
-use recovery_commands::rehearse;
-use seal::access_list::AccessListError;
-use std::collections::BTreeSet;
+use recovery_commands::rehearse::{self, Trial};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use storage_node::kept_file;
 use tempfile::TempDir;
-use types::ClusterId;
 
 const AGAIN: &str = "run the same command again";
 
@@ -70,7 +65,7 @@ pub(super) struct Options {
     /// even if it was withdrawn since [default: admit nobody]
     #[arg(long)]
     let_all_in: bool,
-    /// Change nothing: show which state would be restored, and which objects could not be read
+    /// Change nothing: rehearse the restore, and show which objects could not be read; the cluster may be serving
     #[arg(long)]
     dry_run: bool,
     /// Minutes after which a cluster that does not serve counts as failed
@@ -83,6 +78,17 @@ enum Origin {
     Backup(BackupSource),
     /// The data disks, and the folder of a surviving server if there is one.
     Remains(Option<PathBuf>),
+}
+
+/// Which metadata servers run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Running {
+    /// None, or too few to answer.
+    NoQuorum,
+    /// Those of the cluster. Only a dry run goes on then.
+    Cluster,
+    /// The one that an earlier run has restored from this state.
+    Restored,
 }
 
 /// The servers of the file on the machines that can be reached.
@@ -114,9 +120,9 @@ pub(super) fn run(wanted: &ClusterDescription, options: &Options, target: &Clust
     let installed = installed.into_iter().flatten().collect();
     let reached = Reached { servers, installed };
     let disks = DataDisks::find(&of_role(&reached.servers, Storage))?;
-    let (disks, has_access) = match is_restored(wanted, &origin, target)? {
-        true => (disks.of_cluster(target.cluster_id()?), true),
-        false => restore_first(&origin, &reached, disks, options, target)?,
+    let (disks, has_access) = match running(wanted, &origin, options, target)? {
+        Running::Restored => (disks.of_cluster(target.cluster_id()?), true),
+        running => restore_first(&origin, &reached, disks, running, options, target)?,
     };
     if options.dry_run {
         return write_line("nothing was changed");
@@ -157,6 +163,7 @@ fn restore_first<'a>(
     origin: &Origin,
     reached: &Reached<'a>,
     disks: DataDisks<'a>,
+    running: Running,
     options: &Options,
     target: &Cluster,
 ) -> Result<(DataDisks<'a>, bool)> {
@@ -186,24 +193,16 @@ fn restore_first<'a>(
     };
     let disks = disks.of_cluster(cluster);
     let installed = of_role(&reached.installed, Storage);
-    let mut tables = group_tables(&installed, &disks, cluster)?;
-    if let Some(chosen) = options.copy.incarnation {
-        // A restore that went back in time lacked later users and buckets. Its access list would remove them again.
-        for table in tables
-            .iter_mut()
-            .filter(|it| it.table.incarnation() > chosen)
-        {
-            table.access = None;
-        }
-        eprintln!(
-            "note: repeat whatever you have closed or removed since the restore that you undo"
-        );
-    }
+    let tables = [table_files(&installed)?, disks.group_tables()].concat();
+    let tables = options.copy.group_tables(tables, cluster);
     let folder = operator_folder(target)?;
     let own_keys = || OwnKeys::read(&KeyFolder::of(target)?);
     let authority = match origin {
         Origin::Backup(_) => None,
-        Origin::Remains(_) => kept_authority(options, target, survivor.as_ref(), named.as_ref())?,
+        Origin::Remains(_) => {
+            let ca = rehearse::connection_ca(target)?;
+            (options.copy).authority(ca, named.as_ref(), survivor.as_ref())?
+        }
     };
     let kept = match (named, origin) {
         (Some(named), _) => named,
@@ -215,14 +214,14 @@ fn restore_first<'a>(
             options.copy.incarnation,
         ),
     };
-    let backup = match origin {
+    let (backup, is_last) = match origin {
         Origin::Backup(source) => {
             if disks.with_copies().iter().any(|it| !it.files.is_empty()) {
                 eprintln!(
                     "note: the data disks have a copy of the metadata, which may be newer. To restore that, leave out --backup"
                 );
             }
-            open_backup(source, &kept, &installed, &folder)?
+            (open_backup(source, &kept, &installed, &folder)?, false)
         }
         Origin::Remains(_) => {
             let remains = Remains {
@@ -234,12 +233,13 @@ fn restore_first<'a>(
                 authority,
                 options: &options.copy,
             };
-            let backup = block_on(remains.newest_state(&folder))?;
-            ensure_same_authority(&installed, &backup.keys.ca)?;
-            backup
+            let state = block_on(remains.newest_state(&folder))?;
+            write_line(&format!("state    {}", state.text))?;
+            ensure_same_authority(&installed, &state.backup.keys.ca)?;
+            (state.backup, state.is_last)
         }
     };
-    if survivor.is_none() {
+    if survivor.is_none() && running != Running::Cluster {
         for server in of_role(&reached.installed, Metadata) {
             eprintln!(
                 "note: {} still has a metadata server in {}. To take its state if that is newer, name a copy of that \
@@ -253,9 +253,15 @@ fn restore_first<'a>(
     if options.dry_run {
         let scratch = TempDir::with_prefix_in("dry-run-", &folder);
         let scratch = scratch.with_context(|| format!("writing in {}", folder.display()))?;
-        let store = block_on(rehearse::restore_into(&backup, tables, scratch.path()))?;
-        let check = ShardCheck::of(&store, disks.inventories(&storage)?)?;
+        let (trial, store) = block_on(Trial::run(&backup, tables, scratch.path()))?;
+        write_line(&trial.text(9))?;
+        let check = if running == Running::Cluster {
+            rehearse::check_shards(&store, cluster, target)?
+        } else {
+            ShardCheck::of(&store, data_disks::inventories(&disks, &storage)?)?
+        };
         write_line(&check.text("shards   "))?;
+        trial.ensure_intact()?;
         attention_if(
             !check.is_clean(),
             "nothing was changed; some objects could not be read after this restore",
@@ -265,10 +271,7 @@ fn restore_first<'a>(
     let transfer = Transfer::of(&backup, &kept, &tables)?;
     on_each(&metadata, set_aside)?;
 
-    let is_newest = matches!(origin, Origin::Remains(_))
-        && !options.copy.accept_older
-        && !has_later_ring_key(&tables, &backup);
-    let has_access = make_first(*first, transfer, options.let_all_in, is_newest)?;
+    let has_access = make_first(*first, transfer, options.let_all_in, is_last)?;
     start_first(*first, target, &folder)?;
     let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?))?;
     ensure!(
@@ -278,17 +281,6 @@ fn restore_first<'a>(
         first.machine.name
     );
     Ok((disks, has_access))
-}
-
-/// Whether storage servers have noted who has access under a ring key from after this state.
-fn has_later_ring_key(tables: &[ArchivedGroupTable], backup: &OpenedBackup) -> bool {
-    let (provider, rings) = (seal::provider::default(), &backup.keys.rings);
-    let newest = rings.iter().map(seal::RingKey::version).max();
-    let mut lists = tables.iter().filter_map(|table| table.access.as_ref());
-    lists.any(|sealed| match AccessList::open(&*provider, rings, sealed) {
-        Err(OpenAccessListError::Sealed(AccessListError::NoRingKey(ring))) => Some(ring) > newest,
-        _ => false,
-    })
 }
 
 fn open_backup(
@@ -306,23 +298,6 @@ fn open_backup(
         written.unwrap_or_default()
     ))?;
     block_on(source.open(keys, scratch))
-}
-
-/// The fingerprint of the authority, from what the operator has and nobody at the disks can have changed.
-fn kept_authority(
-    options: &Options,
-    target: &Cluster,
-    survivor: Option<&Survivor>,
-    kept: Option<&KeptKeys>,
-) -> Result<Option<String>> {
-    let ca = match (kept, survivor) {
-        _ if options.copy.authority.is_some() => return Ok(options.copy.authority.clone()),
-        _ if target.file().exists() => target.connection_file()?.ca,
-        (Some(KeptKeys::KeyFiles { folder, .. }), _) => folder.ca(),
-        (_, Some(survivor)) => survivor.ca(),
-        _ => return Ok(None),
-    };
-    Ok(Some(ca::fingerprint(&files::read_certificate(&ca)?)))
 }
 
 /// Joins the other metadata servers, and new servers for those that are lost.
@@ -354,8 +329,13 @@ fn rejoin(wanted: &ClusterDescription, reached: &Reached<'_>, target: &Cluster) 
     Ok(())
 }
 
-/// Whether an earlier run has restored this state. Fails if any other metadata server runs.
-fn is_restored(wanted: &ClusterDescription, origin: &Origin, target: &Cluster) -> Result<bool> {
+/// Fails if a metadata server runs that a restore would have to replace.
+fn running(
+    wanted: &ClusterDescription,
+    origin: &Origin,
+    options: &Options,
+    target: &Cluster,
+) -> Result<Running> {
     let servers = wanted.with_role(Metadata).map(|machine| Server {
         commands: &wanted.commands,
         machine,
@@ -364,9 +344,10 @@ fn is_restored(wanted: &ClusterDescription, origin: &Origin, target: &Cluster) -
     let running = servers.filter(Server::listens);
     let running: Vec<&str> = running.map(|it| it.machine.name.as_str()).collect();
     if running.is_empty() {
-        return Ok(false);
+        return Ok(Running::NoQuorum);
     }
     let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?));
+    let answers = held.is_ok();
     match (held.ok().flatten(), origin) {
         (Some(held), Origin::Backup(source)) if !source.may_mean(held.entry) => {}
         (Some(held), _) => {
@@ -375,9 +356,16 @@ fn is_restored(wanted: &ClusterDescription, origin: &Origin, target: &Cluster) -
                  restore another state, stop all metadata servers first",
                 held.entry
             ))?;
-            return Ok(true);
+            return Ok(Running::Restored);
         }
         (None, _) => {}
+    }
+    if options.dry_run {
+        return Ok(if answers {
+            Running::Cluster
+        } else {
+            Running::NoQuorum
+        });
     }
     bail!(
         "a metadata server runs on {}. A restore gives up everything that was written after the backup; if you want \
@@ -398,12 +386,8 @@ fn ensure_same_authority(storage: &[Server<'_>], ca: &str) -> Result<()> {
     on_each(storage, check).map(drop)
 }
 
-/// What the storage servers have noted, in their folders and on their disks.
-fn group_tables(
-    storage: &[Server<'_>],
-    disks: &DataDisks<'_>,
-    cluster: ClusterId,
-) -> Result<Vec<ArchivedGroupTable>> {
+/// The group tables in the folders of the storage servers.
+fn table_files(storage: &[Server<'_>]) -> Result<Vec<Vec<u8>>> {
     let in_folders = on_each(storage, |server| {
         let data = server.data();
         let names = server.as_user(&["ls", &data])?;
@@ -416,21 +400,7 @@ fn group_tables(
         };
         names.map(read).collect::<Result<Vec<_>>>()
     })?;
-    let files = in_folders.into_iter().flatten().chain(disks.group_tables());
-    let mut tables = Vec::new();
-    for file in files.collect::<BTreeSet<Vec<u8>>>() {
-        match ArchivedGroupTable::decode(&file) {
-            Ok(table) if table.cluster == cluster => tables.push(table),
-            Ok(_) => {}
-            Err(error) => eprintln!("note: a group table is left out: {error}"),
-        }
-    }
-    if tables.is_empty() {
-        eprintln!(
-            "note: no storage server has a group table: data that has moved since the backup may not be found"
-        );
-    }
-    Ok(tables)
+    Ok(in_folders.concat())
 }
 
 /// The folder of the operator's profile.

@@ -1,6 +1,7 @@
 //! All system disks are lost, and one command restores the cluster from its data disks and its recovery key.
 
 mod million;
+mod without_ssh;
 
 use super::SOON;
 use super::hall::Hall;
@@ -42,7 +43,7 @@ const DESTROYS: &str = "STRONGROOM_TEST_DESTROYS";
 /// After the loss of all system disks and two data disks, with the other disks in other machines, one command brings back
 /// every object that was acknowledged 10 s before. New disks and servers have short names. The
 /// restore takes neither an older state nor an unknown authority by itself. Before that, an idle cluster copies nothing,
-/// and `deploy apply` takes back a reinstalled machine, once an operator has revoked its servers.
+/// the copy is rehearsed under load, and `deploy apply` takes back a reinstalled machine, once an operator has revoked its servers.
 /// Method: three machines at 4+2 with the commands of the manual, under load, after a recoding.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_data_disks_and_the_recovery_key_restore_everything() {
@@ -74,6 +75,7 @@ async fn the_data_disks_and_the_recovery_key_restore_everything() {
         site.assert_reinstalled_machine_is_taken_back();
     }
     site.await_current_copy();
+    site.assert_copy_is_rehearsed();
     let older = site.copy_files();
     load.go_on_for(PROMISED + Duration::from_secs(1));
     assert!(site.has_current_copy(), "{}", hall.run(&["status"]));
@@ -448,6 +450,26 @@ impl<'h> Site<'h> {
     fn restore<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {
         let restore = ["deploy", "restore", &self.file, "--recovery-key", &self.key];
         [&restore[..], more].concat()
+    }
+
+    /// Only the restore itself needs stopped metadata servers. The first listing of each disk lacks the snapshot, as if the
+    /// cluster had replaced that meanwhile.
+    fn assert_copy_is_rehearsed(&self) {
+        let (script, file) = (self.path("stale.sh"), self.path("stale.toml"));
+        let stale = "if [ $1 = ls ] && mkdir \"$0-$(echo $2 | tr / -)\" 2>/dev/null\n\
+                     then ls $2 | sed /-block-/d; else exec \"$@\"; fi";
+        fs::write(&script, stale).unwrap();
+        let text = fs::read_to_string(&self.file).unwrap();
+        let user = format!("user = \"sh {script}\"");
+        fs::write(&file, text.replace("user = \"\"", &user)).unwrap();
+        let mut rehearse = self.restore(&["--dry-run"]);
+        rehearse[2] = &file;
+        let printed = self.hall.run(&rehearse);
+        for part in ["of the copy on", "\nopened ", "every object has enough"] {
+            assert!(printed.contains(part), "{printed}");
+        }
+        let refused = self.hall.refused(&self.restore(&[]));
+        assert!(refused.contains("a metadata server runs on"), "{refused}");
     }
 
     /// Those with the newest tip are the last.

@@ -35,6 +35,7 @@ def recover_from_losing(life: Life, name: str, lost: str) -> None:
     await_current_copy(life, name)
     line = f"deploy restore {name}/cluster.toml --minutes 2"
     time.sleep(COPIED_SECONDS)
+    life.must(name, site.run(f"{line} --dry-run"), "a rehearsal while the cluster serves")
     if lost == "two-metadata-servers":
         line += f" --backup {name}/node3/metadata"
         site.service("kill", *(it for it in site.servers if "metadata" in it))

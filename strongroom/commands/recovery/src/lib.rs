@@ -6,10 +6,10 @@
 //!                 handover.rs   removes a server, which first hands over its audit trail
 //!                 learner.rs    adds a server, and waits while it catches up
 //!                 rehearse.rs   tries a restore in a scratch folder
-//!                 restore.rs    makes a server from a backup; with restore_report.rs and restore_steps.rs
+//!                 restore.rs    makes a server from a backup or the disks; with restore_report.rs and restore_steps.rs
 //! recovery.rs     whether a restore would work, and the keys that are kept for it
 //! unreadable.rs   objects whose data is lost
-//! backup/         finds and opens backups
+//! backup/         finds and opens backups, and the copy on the data disks
 //! ```
 
 // For its `eprintln!`, which escapes what could steer a terminal.

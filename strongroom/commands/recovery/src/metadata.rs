@@ -68,15 +68,15 @@ enum Action {
         #[command(flatten)]
         cluster: Cluster,
     },
-    /// Restore the newest backup into a scratch folder, open everything in it, and say how long that took; changes nothing
-    Rehearse(rehearse::Options),
+    /// Restore the newest backup, or the copy on the disks, into a scratch folder, open everything in it, and say how long that took; changes nothing
+    Rehearse(Box<rehearse::Options>),
     /// Print which shards a disk has, as JSON; `deploy restore --dry-run` runs this on the machines
     ListShards {
         /// The disk's folder
         #[arg(value_name = "DIR")]
         folder: std::path::PathBuf,
     },
-    /// Make a new metadata server from a backup; nothing is deleted until `release`
+    /// Make a new metadata server from a backup, or from the copy on the disks; nothing is deleted until `release`
     Restore(Box<restore::Options>),
     /// Move a stopped metadata server into a subfolder, to make room for a restored or a new one; deletes nothing
     SetAside(restore_steps::SetAsideOptions),

@@ -1,8 +1,10 @@
-//! `strongroom metadata rehearse`: restores a backup into a scratch folder, to see that it works and how long it takes.
+//! `strongroom metadata rehearse`: restores a backup or the copy on the data disks into a scratch folder, to see that it
+//! works and how long it takes. `deploy restore --dry-run` uses its parts.
 //!
 //! With what an operator has kept, it runs on any machine. Otherwise it uses the keys of a metadata server, which may be
 //! running. It changes nothing outside the scratch folder, and nobody can connect to what is restored.
 
+use crate::backup::disk_folders::DiskFolders;
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::shard_check::ShardCheck;
 use crate::backup::source::{BackupSource, OpenedBackup};
@@ -36,17 +38,19 @@ use types::{ClusterId, DiskId};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The folder of a metadata server; not needed with --backup and what you have kept
-    #[arg(long, value_name = "DIR", env = "STRONGROOM_DATA", required_unless_present_all = ["backup", "kept"])]
+    /// The folder of a metadata server; not needed with --backup or --disks, and what you have kept
+    #[arg(long, value_name = "DIR", env = "STRONGROOM_DATA", required_unless_present_all = ["source", "kept"])]
     data: Option<PathBuf>,
     /// A backup's folder or s3://BUCKET/PREFIX/NAME; or the place of several backups, of which the newest is taken
     /// [default: the backups of this server]
-    #[arg(long, value_name = "PLACE")]
+    #[arg(long, value_name = "PLACE", group = "source")]
     backup: Option<PathBuf>,
+    #[command(flatten)]
+    disks: DiskFolders,
     #[command(flatten)]
     kept: KeptKeysArgs,
     /// A new folder for the restored rows, which is removed afterwards; it takes as much space as two backups, or three
-    /// for one from S3 [default: `rehearsal` in the server's folder, or in the current one]
+    /// for one from S3 or the disks [default: `rehearsal` in the server's folder, or in the current one]
     #[arg(long, value_name = "DIR")]
     scratch: Option<PathBuf>,
     #[command(flatten)]
@@ -55,10 +59,18 @@ pub(crate) struct Options {
 
 /// How a rehearsal went.
 struct Outcome {
+    /// The backup's address, or which state of the copy it is.
     backup: String,
+    is_from_disks: bool,
+    cluster: ClusterId,
     written: Option<WallTime>,
     /// What has opened the backup, for people.
     keys: String,
+    trial: Trial,
+}
+
+/// A restore into a scratch folder, after which all keys were decrypted.
+pub struct Trial {
     rehearsal: Rehearsal,
     restored_in: Duration,
     opened_in: Duration,
@@ -75,30 +87,26 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     );
     // People may have to type shares, and may give up. So the scratch folder comes later.
     let (source, kept) = host::runtime::block_on(async {
-        let backup = options
-            .backup
-            .clone()
-            .map_or_else(|| own_backups(options), Ok)?;
-        Ok((
-            BackupSource::find(&backup).await?,
-            options.kept.read().await?,
-        ))
+        let source = match &options.backup {
+            Some(place) => Some(BackupSource::find(place).await?),
+            None if options.disks.are_named() => None,
+            None => Some(BackupSource::find(&own_backups(options)?).await?),
+        };
+        Ok((source, options.kept.read().await?))
     })?;
     files::make_folder(&scratch)?;
-    let outcome = host::runtime::block_on(restore_and_open(options, &source, kept, &scratch));
+    let outcome =
+        host::runtime::block_on(restore_and_open(options, source.as_ref(), kept, &scratch));
     let outcome = outcome.map(|(outcome, store)| {
-        let shards = check_shards(&store, source.about().cluster, &options.cluster);
+        let shards = check_shards(&store, outcome.cluster, &options.cluster);
         (outcome, shards)
     });
     let removed = fs::remove_dir_all(&scratch);
-    let (outcome, shards) = outcome.with_context(|| format!("restoring {}", source.address()))?;
+    let what = source.map_or("the copy on the disks".to_owned(), |it| it.address());
+    let (outcome, shards) = outcome.with_context(|| format!("restoring {what}"))?;
     removed.with_context(|| format!("removing {}", scratch.display()))?;
     report(options.cluster.json, &outcome, &shards)?;
-    let damaged = outcome.rehearsal.damaged;
-    ensure!(
-        damaged == 0,
-        "{damaged} rows of the backup do not open; try an earlier backup"
-    );
+    outcome.trial.ensure_intact()?;
     let is_unanswered = shards.as_ref().is_err_and(anyhow::Error::is::<NoAnswer>);
     attention_if(is_unanswered, "a disk has not listed its shards")?;
     let is_lacking = shards.is_ok_and(|shards| !shards.is_clean());
@@ -131,13 +139,13 @@ fn own_backups(options: &Options) -> Result<PathBuf> {
     Ok(folder.join(newest.name))
 }
 
+/// Without `source`, it takes the copy on the disks.
 async fn restore_and_open(
     options: &Options,
-    source: &BackupSource,
+    source: Option<&BackupSource>,
     kept: Option<KeptKeys>,
     scratch: &Path,
 ) -> Result<(Outcome, Store)> {
-    let provider = seal::provider::default();
     let keys = match &kept {
         Some(KeptKeys::RecoveryKey(key)) => format!("recovery key {}", key.id()),
         Some(KeptKeys::KeyFiles { folder, .. }) => {
@@ -150,31 +158,88 @@ async fn restore_and_open(
         Some(kept) => (false, kept),
         None => (true, KeptKeys::in_folder(options.data()?).await?),
     };
-    let backup = source.open(source.keys(&kept).await?, scratch).await?;
-    let began = Instant::now();
-    let store = restore_into(&backup, Vec::new(), scratch).await?;
-    let restored_in = began.elapsed();
-
-    let began = Instant::now();
-    let rehearsal = rehearse(&store, &Keyring::new(provider, backup.keys.rings.clone()))?;
+    let (backup, tables, name, written) = if let Some(source) = source {
+        let backup = source.open(source.keys(&kept).await?, scratch).await?;
+        (backup, Vec::new(), source.address(), source.written())
+    } else {
+        let ca = connection_ca(&options.cluster)?;
+        let (state, tables) = options.disks.newest_state(&kept, ca, scratch).await?;
+        let written = state.backup.about.written;
+        (state.backup, tables, state.text, written)
+    };
+    let (trial, store) = Trial::run(&backup, tables, scratch).await?;
     if is_own && ring_seals::kept_keys(&store)?.key_files == KeyFilesState::Outdated {
         eprintln!(
             "note: when this backup was written, {OUTDATED_KEY_FILES}; see `strongroom recovery status`"
         );
     }
     let outcome = Outcome {
-        backup: source.address(),
-        written: source.written(),
+        backup: name,
+        is_from_disks: source.is_none(),
+        cluster: backup.about.cluster,
+        written,
         keys,
-        rehearsal,
-        restored_in,
-        opened_in: began.elapsed(),
+        trial,
     };
     Ok((outcome, store))
 }
 
-/// Restores a backup below a scratch folder, and returns its rows.
-pub async fn restore_into(
+/// The authority's certificate that the connection file names, if there is such a file.
+pub fn connection_ca(cluster: &Cluster) -> Result<Option<PathBuf>> {
+    if !cluster.file().exists() {
+        return Ok(None);
+    }
+    Ok(Some(cluster.connection_file()?.ca))
+}
+
+impl Trial {
+    /// Returns the restored rows, too.
+    pub async fn run(
+        backup: &OpenedBackup,
+        noted: Vec<ArchivedGroupTable>,
+        scratch: &Path,
+    ) -> Result<(Self, Store)> {
+        let began = Instant::now();
+        let store = restore_into(backup, noted, scratch).await?;
+        let (restored_in, began) = (began.elapsed(), Instant::now());
+        let keyring = Keyring::new(seal::provider::default(), backup.keys.rings.clone());
+        let trial = Self {
+            rehearsal: rehearse(&store, &keyring)?,
+            restored_in,
+            opened_in: began.elapsed(),
+        };
+        Ok((trial, store))
+    }
+
+    /// Lines whose headings take `width` characters.
+    pub fn text(&self, width: usize) -> String {
+        let Rehearsal {
+            buckets,
+            objects,
+            bytes,
+            ..
+        } = self.rehearsal;
+        format!(
+            "{:width$}in {:.1} s\n{:width$}{buckets} buckets, {objects} objects of {}, in {:.1} s",
+            "restored",
+            self.restored_in.as_secs_f64(),
+            "opened",
+            display::size(bytes),
+            self.opened_in.as_secs_f64()
+        )
+    }
+
+    pub fn ensure_intact(&self) -> Result<()> {
+        let damaged = self.rehearsal.damaged;
+        ensure!(
+            damaged == 0,
+            "{damaged} rows of the backup do not open; try an earlier backup"
+        );
+        Ok(())
+    }
+}
+
+async fn restore_into(
     backup: &OpenedBackup,
     noted: Vec<ArchivedGroupTable>,
     scratch: &Path,
@@ -199,7 +264,7 @@ pub async fn restore_into(
 }
 
 /// Compares restored rows with the shards that the cluster's disks have now.
-fn check_shards(store: &Store, of: ClusterId, cluster: &Cluster) -> Result<ShardCheck> {
+pub fn check_shards(store: &Store, of: ClusterId, cluster: &Cluster) -> Result<ShardCheck> {
     ensure!(
         cluster.file().exists(),
         "name a connection file with --cluster"
@@ -239,10 +304,10 @@ fn report(as_json: bool, outcome: &Outcome, shards: &Result<ShardCheck>) -> Resu
         backup,
         written,
         keys,
-        rehearsal,
-        restored_in,
-        opened_in,
+        trial,
+        ..
     } = outcome;
+    let rehearsal = &trial.rehearsal;
     if as_json {
         return write_json(&json!({
             "backup": backup,
@@ -254,25 +319,18 @@ fn report(as_json: bool, outcome: &Outcome, shards: &Result<ShardCheck>) -> Resu
             "damaged": rehearsal.damaged,
             "shards": shards.as_ref().ok(),
             "shards_not_known": shards.as_ref().err().map(|why| format!("{why:#}")),
-            "restored_seconds": restored_in.as_secs_f64(),
-            "opened_seconds": opened_in.as_secs_f64(),
+            "restored_seconds": trial.restored_in.as_secs_f64(),
+            "opened_seconds": trial.opened_in.as_secs_f64(),
         }));
     }
     let written = written.map_or("at an unknown time".to_owned(), display::date);
-    let Rehearsal {
-        buckets,
-        objects,
-        bytes,
-        ..
-    } = rehearsal;
-    let size = display::size(*bytes);
-    write_line(&format!("backup    {backup}, written {written}"))?;
+    if outcome.is_from_disks {
+        write_line(&format!("state     {backup}"))?;
+    } else {
+        write_line(&format!("backup    {backup}, written {written}"))?;
+    }
     write_line(&format!("keys      {keys}"))?;
-    write_line(&format!("restored  in {:.1} s", restored_in.as_secs_f64()))?;
-    write_line(&format!(
-        "opened    {buckets} buckets, {objects} objects of {size}, in {:.1} s",
-        opened_in.as_secs_f64()
-    ))?;
+    write_line(&trial.text(10))?;
     write_line(&match shards {
         Ok(shards) => shards.text("shards    "),
         Err(why) => format!("shards    NOT CHECKED: {why:#}"),

@@ -1,10 +1,11 @@
-//! `strongroom metadata restore`: makes a new metadata server from a backup, for when all metadata servers are lost or
-//! hold wrong data.
+//! `strongroom metadata restore`: makes a new metadata server from a backup or from the copy on the data disks, for when all
+//! metadata servers are lost or hold wrong data.
 //!
 //! The cluster keeps its id, its authority and its keys. This server is its only metadata server; others join with
 //! tokens. Nothing is deleted from any disk until an operator allows it.
 
 use super::restore_report::RestoreReport;
+use crate::backup::disk_folders::DiskFolders;
 use crate::backup::kept_keys::{KeptKeys, KeptKeysArgs};
 use crate::backup::source::{BackupSource, OpenedBackup};
 use anyhow::{Context, Result, ensure};
@@ -29,18 +30,20 @@ use std::path::{Path, PathBuf};
 use types::ClusterId;
 
 #[derive(clap::Args)]
-#[command(mut_group("kept", |group| group.required(true)))]
+#[command(mut_group("kept", |group| group.required(true)), group(clap::ArgGroup::new("source").required(true)))]
 pub(crate) struct Options {
     /// A backup's folder or s3://BUCKET/PREFIX/NAME; or the place of several backups, of which the newest is taken
-    #[arg(long, value_name = "PLACE")]
-    backup: PathBuf,
+    #[arg(long, value_name = "PLACE", group = "source")]
+    backup: Option<PathBuf>,
+    #[command(flatten)]
+    disks: DiskFolders,
     #[command(flatten)]
     kept: KeptKeysArgs,
     /// The `groups-*.table` files from the folders of all storage servers that can be reached: which disk has what
-    #[arg(long, value_name = "FILE", num_args = 1.., required_unless_present = "no_group_table")]
+    #[arg(long, value_name = "FILE", num_args = 1.., required_unless_present_any = ["no_group_table", "disks"], conflicts_with = "disks")]
     group_table: Vec<PathBuf>,
     /// Restore without these files: data that has moved to other disks since the backup may not be found
-    #[arg(long, conflicts_with = "group_table")]
+    #[arg(long, conflicts_with_all = ["group_table", "disks"])]
     no_group_table: bool,
     /// If these files do not say who has access, admit everybody who had access at the time of the backup, even if it
     /// was withdrawn since [default: admit nobody]
@@ -61,15 +64,21 @@ async fn restore(options: &Options) -> Result<()> {
     let home = options.first.home()?;
     let provider = seal::provider::default();
     let kept = options.kept.read_required().await?;
-    let source = BackupSource::find(&options.backup).await?;
-    source.ensure_unambiguous()?;
-    let about = *source.about();
-    let tables = options.group_table.iter();
-    let tables = tables.map(|file| read_group_table(file, about.cluster));
-    let tables = tables.collect::<Result<_>>()?;
-    let backup = source
-        .open(source.keys(&kept).await?, home.folder())
-        .await?;
+    let (backup, tables, source, is_last) = if let Some(place) = &options.backup {
+        let source = BackupSource::find(place).await?;
+        source.ensure_unambiguous()?;
+        let tables = options.group_table.iter();
+        let tables = tables.map(|file| read_group_table(file, source.about().cluster));
+        let tables = tables.collect::<Result<_>>()?;
+        let backup = source.open(source.keys(&kept).await?, home.folder());
+        let line = format!("backup   {}", source.address());
+        (backup.await?, tables, line, false)
+    } else {
+        let found = options.disks.newest_state(&kept, None, home.folder());
+        let (state, tables) = found.await?;
+        let line = format!("state    {}", state.text);
+        (state.backup, tables, line, state.is_last)
+    };
     let (settings, keys) = (settings(&kept, &backup)?, &backup.keys);
     let authority = Authority::with_key(&keys.ca, keys.authority.expose())?;
     files::make_folder(&home.log())?;
@@ -84,7 +93,7 @@ async fn restore(options: &Options) -> Result<()> {
         address: options.first.address().to_string(),
         wall: now()?,
         noted: tables,
-        access_as_backed_up: options.let_all_in,
+        access_as_backed_up: options.let_all_in || is_last,
         recovery_key: keys.recovery_key.clone(),
     };
     let RestoredServer { node, access } = restore.run().await.context("restoring the metadata")?;
@@ -93,7 +102,7 @@ async fn restore(options: &Options) -> Result<()> {
         home: &home,
         authority: &authority,
         ca: &keys.ca,
-        cluster: about.cluster,
+        cluster: backup.about.cluster,
         node,
     };
     first.write_server_certificate()?;
@@ -116,14 +125,16 @@ async fn restore(options: &Options) -> Result<()> {
         return write_json(&report);
     }
     write_line(&next.join("\n"))?;
-    write_line(&format!("backup   {}", source.address()))?;
+    write_line(&source)?;
     write_line(&format!("server   {}", node.get()))?;
     write_line(&format!("name     {node}"))?;
-    write_line(&report.to_text())?;
-    write_line(
-        "check    objects that were deleted or replaced since the backup are listed again, but may be unreadable: \
-         strongroom unreadable",
-    )?;
+    write_line(&report.to_text(is_last))?;
+    if !is_last {
+        write_line(
+            "check    objects that were deleted or replaced since the backup are listed again, but may be unreadable: \
+             strongroom unreadable",
+        )?;
+    }
     write_line(&format!(
         "then     on each storage server and gateway: strongroom metadata point --config FILE {}={}, and restart it. \
          Check that all is well; only then: strongroom metadata release",

@@ -50,13 +50,14 @@ impl RestoreReport {
     }
 
     /// With a code for scripts.
-    pub(crate) fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self, is_newest: bool) -> String {
         let reason = match self.admitted {
             Admitted::AsNoted => None,
+            Admitted::AsInBackup if is_newest => None,
             Admitted::AsInBackup => Some(Reason::AccessAsInBackup),
             Admitted::Nobody => Some(Reason::AccessForNobody),
         };
-        let mut lines = self.lines(false);
+        let mut lines = self.lines(is_newest);
         if let Some(reason) = reason {
             lines.insert(1, format!("code     {}", reason.tag()));
         }
@@ -212,7 +213,7 @@ mod tests {
                 removed_directories: Vec::new(),
                 has_ended_logins,
             };
-            let text = RestoreReport::of(NodeId::new(1), &access, false).to_text();
+            let text = RestoreReport::of(NodeId::new(1), &access, false).to_text(false);
             assert_eq!(text.contains("strongroom login"), has_ended_logins);
         }
     }
@@ -232,7 +233,7 @@ mod tests {
                 has_ended_logins: false,
             };
             let report = RestoreReport::of(NodeId::new(1), &access, false);
-            assert!(report.to_text().contains(tag));
+            assert!(report.to_text(false).contains(tag));
         }
     }
 

@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 const AT_ONCE: usize = 8;
 
 /// A data disk that a restore has found.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundDisk {
     pub disk: DiskId,
     /// Disks of one machine have the same text.
@@ -203,6 +203,22 @@ impl<'a> CopySearch<'a> {
             }
         }
         Ok(copy)
+    }
+
+    /// Reads every file of a copy once, for a [`CopyFiles`] that keeps them. The log comes first, because a running
+    /// cluster replaces its files soonest.
+    ///
+    /// # Errors
+    /// When a file cannot be read from any disk.
+    pub fn fetch(&self, copy: &FoundCopy) -> Result<(), CopyReadError> {
+        let pieces = copy.tip.pieces.iter().map(|it| it.name);
+        let names: Vec<CopyFileName> = pieces.chain(copy.catalogue.blocks()).collect();
+        for some in names.chunks(AT_ONCE) {
+            read_each(some, |name| {
+                self.read(name).ok_or(CopyReadError::Damaged(*name))
+            })?;
+        }
+        Ok(())
     }
 
     /// Adds the snapshot and the log of a copy to a backup.
@@ -407,15 +423,22 @@ impl<'a> CopySearch<'a> {
         rings: &[RingKey],
         purpose: BlockPurpose,
     ) -> Result<Vec<Vec<u8>>, CopyReadError> {
-        std::thread::scope(|scope| {
-            let open = |name| scope.spawn(move || self.open(name, rings, purpose));
-            let threads: Vec<_> = names.iter().map(open).collect();
-            let opened = threads.into_iter().map(|thread| thread.join());
-            opened
-                .map(|it| it.expect("reading does not panic"))
-                .collect()
-        })
+        read_each(names, |name| self.open(name, rings, purpose))
     }
+}
+
+/// Reads all these files at once.
+fn read_each(
+    names: &[CopyFileName],
+    read: impl Fn(&CopyFileName) -> Result<Vec<u8>, CopyReadError> + Sync,
+) -> Result<Vec<Vec<u8>>, CopyReadError> {
+    std::thread::scope(|scope| {
+        let threads = Vec::from_iter(names.iter().map(|name| scope.spawn(|| read(name))));
+        let files = threads.into_iter().map(|thread| thread.join());
+        files
+            .map(|it| it.expect("reading does not panic"))
+            .collect()
+    })
 }
 
 impl FoundCopy {
