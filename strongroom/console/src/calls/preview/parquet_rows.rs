@@ -7,11 +7,11 @@ use super::parquet_pages::{Fetch, Pages, Source};
 use super::tables::Table;
 use super::{COLUMNS, ROWS, VALUE_BYTES};
 use anyhow::{Context, Result, anyhow, ensure};
-use parquet::basic::{ConvertedType, Type};
+use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type};
 use parquet::column::reader::ColumnReaderImpl;
 use parquet::data_type::{
     BoolType, ByteArray, ByteArrayType, DataType, DoubleType, FixedLenByteArrayType, FloatType,
-    Int32Type, Int64Type, Int96Type,
+    Int32Type, Int64Type, Int96, Int96Type,
 };
 use parquet::file::metadata::{
     ColumnChunkMetaData, ParquetMetaData, ParquetMetaDataOptions, ParquetMetaDataReader,
@@ -30,6 +30,8 @@ const STACK_BYTES: usize = 64 << 20;
 const MAX_HEX_BYTES: usize = 32;
 /// The most digits after the point that a decimal of 256 bits has.
 const MAX_SCALE: i32 = 76;
+/// The library ends every timestamp with this, also one that has no zone.
+const UTC: &str = " +00:00";
 
 pub(super) fn table(size: u64, fetch: Fetch) -> Result<Table> {
     let reader = thread::Builder::new().stack_size(STACK_BYTES);
@@ -100,8 +102,8 @@ fn cells(source: &Arc<Source>, chunk: &ColumnChunkMetaData, rows: usize) -> Resu
     match column.physical_type() {
         Type::BOOLEAN => reader.read::<BoolType>(bool::to_string),
         Type::INT32 => reader.read::<Int32Type>(|it| Field::convert_int32(column, *it).to_string()),
-        Type::INT64 => reader.read::<Int64Type>(|it| Field::convert_int64(column, *it).to_string()),
-        Type::INT96 => reader.read::<Int96Type>(|it| it.to_nanos().to_string()),
+        Type::INT64 => reader.read::<Int64Type>(|it| int64_as_text(column, *it)),
+        Type::INT96 => reader.read::<Int96Type>(int96_as_text),
         Type::FLOAT => reader.read::<FloatType>(|it| format!("{it:?}")),
         Type::DOUBLE => reader.read::<DoubleType>(|it| format!("{it:?}")),
         Type::BYTE_ARRAY => reader.read::<ByteArrayType>(|it| bytes_as_text(column, it)),
@@ -170,16 +172,53 @@ impl CellReader {
     }
 }
 
+/// The library formats no nanoseconds, so their three digits follow its microseconds.
+fn int64_as_text(column: &ColumnDescPtr, value: i64) -> String {
+    let (micros, nanos) = (value.div_euclid(1000), value.rem_euclid(1000));
+    match column.logical_type_ref() {
+        Some(LogicalType::Timestamp(kind)) => {
+            let time = match kind.unit {
+                TimeUnit::MILLIS => without_zone(&Field::TimestampMillis(value)),
+                TimeUnit::MICROS => without_zone(&Field::TimestampMicros(value)),
+                TimeUnit::NANOS => with_nanos(&Field::TimestampMicros(micros), nanos),
+            };
+            time + if kind.is_adjusted_to_u_t_c { UTC } else { "" }
+        }
+        Some(LogicalType::Time(kind)) if kind.unit == TimeUnit::NANOS => {
+            with_nanos(&Field::TimeMicros(micros), nanos)
+        }
+        _ => Field::convert_int64(column, value).to_string(),
+    }
+}
+
+/// A timestamp of Spark or Hive, which states no zone. Its count of nanoseconds wraps after the year 2262, but the
+/// difference to its microseconds stays right.
+fn int96_as_text(value: &Int96) -> String {
+    let micros = value.to_micros();
+    let nanos = value.to_nanos().wrapping_sub(micros.wrapping_mul(1000));
+    with_nanos(&Field::TimestampMicros(micros), nanos)
+}
+
+fn with_nanos(micros: &Field, nanos: i64) -> String {
+    format!("{}{nanos:03}", without_zone(micros))
+}
+
+fn without_zone(time: &Field) -> String {
+    time.to_string().trim_end_matches(UTC).to_owned()
+}
+
 /// A long text keeps a little more than a cell holds, so that the cell is marked as cut.
 fn bytes_as_text(column: &ColumnDescPtr, value: &ByteArray) -> String {
     let (bytes, kind) = (value.data(), column.converted_type());
     let start = &bytes[..bytes.len().min(VALUE_BYTES + 8)];
     let is_short = bytes.len() <= MAX_HEX_BYTES;
-    if kind == ConvertedType::DECIMAL
+    let is_number =
+        kind == ConvertedType::DECIMAL || column.logical_type_ref() == Some(&LogicalType::Float16);
+    if is_number
         && is_short
-        && let Ok(decimal) = Field::convert_byte_array(column, value.clone())
+        && let Ok(number) = Field::convert_byte_array(column, value.clone())
     {
-        return decimal.to_string();
+        return number.to_string();
     }
     let text = start.utf8_chunks().next().map_or("", |it| it.valid());
     // The cut may go through a character.
@@ -208,17 +247,26 @@ mod tests {
 
     /// One column of strings, compressed with Snappy.
     fn file(field: &str, values: &[&str], definitions: &[i16], repetitions: &[i16]) -> Vec<u8> {
+        let values = Vec::from_iter(values.iter().copied().map(ByteArray::from));
+        file_of::<ByteArrayType>(field, &values, definitions, repetitions)
+    }
+
+    fn file_of<T: DataType>(
+        field: &str,
+        values: &[T::T],
+        definitions: &[i16],
+        repetitions: &[i16],
+    ) -> Vec<u8> {
         let schema = Arc::new(parse_message_type(&format!("message m {{ {field} }}")).unwrap());
         let properties = WriterProperties::builder().set_compression(Compression::SNAPPY);
         let properties = Arc::new(properties.build());
         let mut file = SerializedFileWriter::new(Vec::new(), schema, properties).unwrap();
         let mut group = file.next_row_group().unwrap();
         let mut column = group.next_column().unwrap().unwrap();
-        let values = Vec::from_iter(values.iter().copied().map(ByteArray::from));
         let repetitions = (!repetitions.is_empty()).then_some(repetitions);
         column
-            .typed::<ByteArrayType>()
-            .write_batch(&values, Some(definitions), repetitions)
+            .typed::<T>()
+            .write_batch(values, Some(definitions), repetitions)
             .unwrap();
         column.close().unwrap();
         group.close().unwrap();
@@ -250,6 +298,54 @@ mod tests {
         assert_eq!(
             read(&lists).unwrap().rows.concat(),
             ["tags[]", r#"["a", null, "b"]"#, "[]", "null"]
+        );
+    }
+
+    fn cell<T: DataType>(field: &str, value: T::T) -> String {
+        let file = file_of::<T>(&format!("optional {field};"), &[value], &[1], &[]);
+        read(&file).unwrap().rows[1].concat()
+    }
+
+    #[test]
+    fn times_and_half_floats_are_no_raw_numbers() {
+        const NOON: i64 = 1_714_996_800;
+        for (kind, value, wanted) in [
+            (
+                "TIMESTAMP(MILLIS,true)",
+                NOON * 1000 + 7,
+                "2024-05-06 12:00:00.007 +00:00",
+            ),
+            (
+                "TIMESTAMP(MICROS,false)",
+                NOON * 1_000_000,
+                "2024-05-06 12:00:00.000000",
+            ),
+            (
+                "TIMESTAMP(NANOS,true)",
+                NOON * 1_000_000_000 + 7,
+                "2024-05-06 12:00:00.000000007 +00:00",
+            ),
+            (
+                "TIMESTAMP(NANOS,false)",
+                -1,
+                "1969-12-31 23:59:59.999999999",
+            ),
+            ("TIME(NANOS,false)", 3_600_000_000_007, "01:00:00.000000007"),
+        ] {
+            assert_eq!(
+                cell::<Int64Type>(&format!("int64 at ({kind})"), value),
+                wanted
+            );
+        }
+        let last_day = Int96::from(vec![1007, 0, 5_373_484]);
+        assert_eq!(
+            cell::<Int96Type>("int96 at", last_day),
+            "9999-12-31 00:00:00.000001007"
+        );
+        let half = ByteArray::from(vec![0x00, 0xbe]).into();
+        assert_eq!(
+            cell::<FixedLenByteArrayType>("fixed_len_byte_array(2) x (FLOAT16)", half),
+            "-1.5"
         );
     }
 
