@@ -53,11 +53,11 @@ pub(super) fn compare(
             sum.as_ref()
                 .is_some_and(|(algorithm, _)| ![Sha256, Sha512].contains(algorithm)),
         );
-        sums.push(&ListedSum {
-            name: object.key,
-            sum: sum.map(|(algorithm, value)| (algorithm.into(), value)),
+        sums.push(&ListedSum::new(
+            object.key,
+            sum.map(|(algorithm, value)| (algorithm.into(), value)),
             line,
-        })
+        ))
     })?;
     let (findings, mut listed) = (Findings::new()?, Spool::new()?);
     let scan = source.scan(&findings)?;

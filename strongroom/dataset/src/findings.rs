@@ -35,6 +35,8 @@ pub(super) enum Kind {
     Unproven,
     /// Left out as the user has asked. This and the next ones are no problems.
     Skipped,
+    /// A list of checksums for some files that cannot be read, or that names none.
+    UnusedList,
     /// Left out, or absent, since two operators have erased it.
     Erased,
     /// Copied, although it is an erased record, or may be one.
@@ -108,6 +110,7 @@ impl Findings {
         collected.problems += u64::from(!matches!(
             kind,
             Kind::Skipped
+                | Kind::UnusedList
                 | Kind::Erased
                 | Kind::MayBeErased
                 | Kind::Retagged

@@ -11,6 +11,8 @@ pub(crate) struct ListedSum {
     /// `None`: the list has no checksum that can be compared.
     pub(crate) sum: Option<(Algorithm, Vec<u8>)>,
     pub(crate) line: u64,
+    /// The list, if it was found in the delivery. `None`: the user has named it, or it is a manifest.
+    pub(crate) list: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +27,25 @@ pub(crate) enum Algorithm {
 pub(crate) struct ListHasher {
     sha224: Option<sha2::Sha224>,
     sha384: Option<sha2::Sha384>,
+}
+
+impl ListedSum {
+    pub(crate) fn new(name: String, sum: Option<(Algorithm, Vec<u8>)>, line: u64) -> Self {
+        Self {
+            name,
+            sum,
+            line,
+            list: None,
+        }
+    }
+
+    /// Where it stands, for a message.
+    pub(crate) fn origin(&self) -> String {
+        match &self.list {
+            Some(list) => format!("line {} of {list}", self.line),
+            None => format!("line {}", self.line),
+        }
+    }
 }
 
 impl From<ChecksumAlgorithm> for Algorithm {

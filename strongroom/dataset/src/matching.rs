@@ -34,25 +34,38 @@ pub(super) struct MatchedFile {
     pub(super) sums: Vec<ListedSum>,
 }
 
-/// The checksums of a list that is being read.
+/// The checksums of the lists that are being read.
 pub(super) struct ListedSums {
+    /// Of the one list whose names may begin above the source.
     by_folded_name: Spool<ListedSum>,
-    sample: Vec<String>,
-    /// The folded folders that all names begin with. `None`: there is no name yet.
+    sample: NameSample,
+    /// Of further lists, whose names are paths in the source.
+    placed: Spool<ListedSum>,
+}
+
+/// Folded names from all over a list, since a whole folder of them may be missing.
+pub(super) struct NameSample {
+    names: Vec<String>,
+    most: usize,
+    /// Of so many names, one is kept.
+    stride: u64,
+    seen: u64,
+    /// The folders that all names begin with. `None`: there is no name yet.
     common: Option<Vec<String>>,
 }
 
-impl ListedSums {
-    pub(super) fn new() -> Result<Self> {
-        Ok(Self {
-            by_folded_name: Spool::new()?,
-            sample: Vec::new(),
+impl NameSample {
+    pub(super) fn of_at_most(most: usize) -> Self {
+        Self {
+            names: Vec::new(),
+            most,
+            stride: 1,
+            seen: 0,
             common: None,
-        })
+        }
     }
 
-    pub(super) fn push(&mut self, sum: &ListedSum) -> Result<()> {
-        let folded = fold(&sum.name);
+    pub(super) fn add(&mut self, folded: &str) {
         let folders = folded
             .rsplit_once('/')
             .into_iter()
@@ -68,10 +81,43 @@ impl ListedSums {
                 common.truncate(same);
             }
         }
-        if self.sample.len() < SAMPLE {
-            self.sample.push(folded.clone());
+        if self.seen.is_multiple_of(self.stride) {
+            self.names.push(folded.to_owned());
         }
+        self.seen += 1;
+        if self.names.len() > self.most {
+            self.names = self.names.drain(..).step_by(2).collect();
+            self.stride *= 2;
+        }
+    }
+
+    pub(super) fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    pub(super) fn common_folders(&self) -> &[String] {
+        self.common.as_deref().unwrap_or_default()
+    }
+}
+
+impl ListedSums {
+    pub(super) fn new() -> Result<Self> {
+        Ok(Self {
+            by_folded_name: Spool::new()?,
+            sample: NameSample::of_at_most(SAMPLE),
+            placed: Spool::new()?,
+        })
+    }
+
+    pub(super) fn push(&mut self, sum: &ListedSum) -> Result<()> {
+        let folded = fold(&sum.name);
+        self.sample.add(&folded);
         self.by_folded_name.push(folded, sum)
+    }
+
+    /// Adds a checksum whose name is a path in the source.
+    pub(super) fn push_placed(&mut self, sum: &ListedSum) -> Result<()> {
+        self.placed.push(fold(&sum.name), sum)
     }
 
     /// Calls `each` for every file, and notes the listed names that have none. `files` is sorted by [`fold`]. `unlisted`
@@ -85,16 +131,17 @@ impl ListedSums {
         mut each: impl FnMut(MatchedFile) -> Result<()>,
     ) -> Result<()> {
         let depth = self.depth_of_source(files)?;
-        let above = self.common.iter().flatten().take(depth);
+        let above = self.sample.common_folders().iter().take(depth);
         let above: String = above.map(|folder| format!("{folder}/")).collect();
-        let sums = self.by_folded_name.finish()?;
-        let (mut files, mut sums) = (files.iter()?, sums.iter()?);
+        let (sums, placed) = (self.by_folded_name.finish()?, self.placed.finish()?);
+        let (mut files, mut sums, mut placed) = (files.iter()?, sums.iter()?, placed.iter()?);
         loop {
             let listed = sums.peek_text().map(|folded| &folded[above.len()..]);
             let Some(next) = files
                 .peek_text()
                 .into_iter()
                 .chain(listed)
+                .chain(placed.peek_text())
                 .min()
                 .map(str::to_owned)
             else {
@@ -104,7 +151,8 @@ impl ListedSums {
             for sum in &mut listed {
                 sum.name = below(&sum.name, depth).to_owned();
             }
-            pair(files.take_with(&next)?, &mut listed, spelling)
+            listed.extend(placed.take_with(&next)?);
+            pair_each_list(files.take_with(&next)?, &mut listed, spelling)
                 .into_iter()
                 .try_for_each(&mut each)?;
             for sum in listed {
@@ -116,7 +164,7 @@ impl ListedSums {
                     None => findings.add(
                         Kind::Missing,
                         &sum.name,
-                        format!("line {} lists it", sum.line),
+                        format!("{} lists it", sum.origin()),
                     )?,
                 }
             }
@@ -125,13 +173,13 @@ impl ListedSums {
 
     /// How many folders of the listed names lie above the source: the number with which most names are found.
     fn depth_of_source(&self, files: &Sorted<SourceFile>) -> Result<usize> {
-        let mut found = vec![0_usize; self.common.as_ref().map_or(0, Vec::len) + 1];
+        let mut found = vec![0_usize; self.sample.common_folders().len() + 1];
         if found.len() == 1 {
             return Ok(0);
         }
         let mut wanted: HashMap<&str, Vec<usize>> = HashMap::new();
         for depth in 0..found.len() {
-            for name in &self.sample {
+            for name in self.sample.names() {
                 wanted.entry(below(name, depth)).or_default().push(depth);
             }
         }
@@ -148,7 +196,7 @@ impl ListedSums {
 }
 
 /// A name without its first `depth` folders, and otherwise as it was written.
-fn below(mut name: &str, mut depth: usize) -> &str {
+pub(super) fn below(mut name: &str, mut depth: usize) -> &str {
     while let Some((first, rest)) = name.split_once(SEPARATORS) {
         match first {
             "." => {}
@@ -159,6 +207,26 @@ fn below(mut name: &str, mut depth: usize) -> &str {
         name = rest;
     }
     name
+}
+
+/// The same as [`pair`] for checksums from several lists, each of which has its own spelling.
+fn pair_each_list(
+    files: Vec<SourceFile>,
+    sums: &mut Vec<ListedSum>,
+    spelling: Spelling,
+) -> Vec<MatchedFile> {
+    let mut all = std::mem::take(sums);
+    all.sort_by(|a, b| a.list.cmp(&b.list));
+    let mut matched = pair(files, sums, spelling);
+    for of_list in all.chunk_by(|a, b| a.list == b.list) {
+        let files = matched.iter().map(|it| it.file.clone()).collect();
+        let mut left = of_list.to_vec();
+        for (matched, further) in matched.iter_mut().zip(pair(files, &mut left, spelling)) {
+            matched.sums.extend(further.sums);
+        }
+        sums.append(&mut left);
+    }
+    matched
 }
 
 /// Pairs files and checksums with one folded name. The checksums without a file stay in `sums`.
@@ -231,12 +299,8 @@ mod tests {
             spool.push(fold(name), &file).unwrap();
         }
         for (line, name) in (1..).zip(listed) {
-            sums.push(&ListedSum {
-                name: (*name).to_owned(),
-                sum: None,
-                line,
-            })
-            .unwrap();
+            sums.push(&ListedSum::new((*name).to_owned(), None, line))
+                .unwrap();
         }
         let (findings, mut found) = (Findings::new().unwrap(), Vec::new());
         let note = |it: MatchedFile| {

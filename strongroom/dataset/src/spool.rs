@@ -122,10 +122,18 @@ impl<T: DeserializeOwned> Records<'_, T> {
     /// Takes the next records as long as they have this text.
     pub(super) fn take_with(&mut self, text: &str) -> Result<Vec<T>> {
         let mut taken = Vec::new();
-        while self.peek_text() == Some(text) {
-            taken.extend(self.next().transpose()?.map(|(_, value)| value));
+        while let Some(value) = self.next_with(text)? {
+            taken.push(value);
         }
         Ok(taken)
+    }
+
+    /// Takes the next record if it has this text.
+    pub(super) fn next_with(&mut self, text: &str) -> Result<Option<T>> {
+        if self.peek_text() != Some(text) {
+            return Ok(None);
+        }
+        Ok(self.next().transpose()?.map(|(_, value)| value))
     }
 
     fn advance(&mut self, run: usize) -> Result<()> {

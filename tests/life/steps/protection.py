@@ -107,11 +107,15 @@ def migrate_locked(life: Life, name: str, into: str) -> None:
         life.report(Promise.KEPT, "a migration keeps locks or fails", f"the copy has {kept}")
 
 
-@step("protection", 2, lambda life: each(life.working(), ("intact", "damaged")))
-def import_with_own_list(life: Life, name: str, content: str) -> None:
+def own_lists(life: Life) -> Iterator[tuple[str, str, str]]:
+    return each(life.working(), ("intact", "damaged"), ("SHA256SUMS", "x.sha256"))
+
+
+@step("protection", 2, own_lists)
+def import_with_own_list(life: Life, name: str, content: str, file: str = "SHA256SUMS") -> None:
     """The command does not name the list."""
     sums = f"{hashlib.sha256(b'intact').hexdigest()}  x\n"
-    folder = deliver(life, {"x": content.encode(), "SHA256SUMS": sums.encode()})
+    folder = deliver(life, {"x": content.encode(), file: sums.encode()})
     answer = life.sites[name].run(f"dataset import {folder} s3://{PROBES}/{folder}/")
     if content == "intact":
         life.must(name, answer, "an import")

@@ -83,6 +83,12 @@ impl Bag {
         name.starts_with(self.payload)
     }
 
+    /// Whether a file of the source is one of its manifests.
+    pub(super) fn has_manifest(&self, name: &str) -> bool {
+        let mut names = manifest_names("manifest").chain(manifest_names("tagmanifest"));
+        !self.payload.is_empty() && names.any(|it| it == name)
+    }
+
     /// Reads all manifests as they are now.
     pub(super) fn read(&self, each: &mut dyn FnMut(ListedSum) -> Result<()>) -> Result<Reading> {
         let survey = self.survey()?;
@@ -187,9 +193,7 @@ impl Bag {
                 return Ok(path.is_file().then(|| ListFile::at(&path)).transpose()?);
             }
             let object = survey.tag_files.get(name);
-            object
-                .map(|it| ListFile::copy_of(&self.source, it))
-                .transpose()
+            object.map(|it| ListFile::of(&self.source, it)).transpose()
         };
         open().with_context(|| self.reading(name))
     }

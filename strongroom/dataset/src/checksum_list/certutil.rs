@@ -90,11 +90,11 @@ fn entry(heading: &Line, sum: Option<Line>) -> Result<ListedSum> {
         Some(rest) if sum.contains(' ') || is_path(rest) => rest,
         _ => name,
     };
-    Ok(ListedSum {
-        name: name.to_owned(),
-        sum: Some(parse_sum(&sum.replace(' ', ""), Some(algorithm))?),
-        line: heading.number,
-    })
+    Ok(ListedSum::new(
+        name.to_owned(),
+        Some(parse_sum(&sum.replace(' ', ""), Some(algorithm))?),
+        heading.number,
+    ))
 }
 
 /// The algorithm and the name.

@@ -90,10 +90,10 @@ impl Columns {
                     excerpt(line)
                 )
             })?;
-        Ok(ListedSum {
-            name: (*name).to_owned(),
-            sum: Some(parse_sum(cells[self.sum], Some(self.algorithm))?),
-            line: number,
-        })
+        Ok(ListedSum::new(
+            (*name).to_owned(),
+            Some(parse_sum(cells[self.sum], Some(self.algorithm))?),
+            number,
+        ))
     }
 }

@@ -7,7 +7,7 @@
 //! ```
 
 use super::{excerpt, parse_sum};
-use crate::listed_sum::ListedSum;
+use crate::listed_sum::{Algorithm, ListedSum};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use host::text::TextError;
 use std::io::BufRead;
@@ -48,6 +48,16 @@ pub(super) fn begins_with_sum(text: impl BufRead) -> bool {
     })
 }
 
+/// The checksum of a text that has nothing else, not even a name. `sha256sum` calls its standard input `-`.
+pub(super) fn only_sum(text: impl BufRead) -> Option<(Algorithm, Vec<u8>)> {
+    let mut lines = lines(text).filter(|it| !it.as_ref().is_ok_and(|line| is_remark(line)));
+    let (Some(Ok(line)), None) = (lines.next(), lines.next()) else {
+        return None;
+    };
+    let sum = line.trim_matches(|c: char| c.is_whitespace() || matches!(c, '*' | '-'));
+    parse_sum(sum, None).ok()
+}
+
 /// Also the heading of PowerShell's table.
 pub(super) fn is_remark(line: &str) -> bool {
     let is_heading =
@@ -82,11 +92,7 @@ fn parse(line: &str, number: u64, dialect: Dialect) -> Result<ListedSum> {
         Dialect::DraftBag => line_breaks(name),
     };
     ensure!(!name.is_empty(), "the name is missing");
-    Ok(ListedSum {
-        name,
-        sum: Some(sum),
-        line: number,
-    })
+    Ok(ListedSum::new(name, Some(sum), number))
 }
 
 /// The checksum, the algorithm if it is named, and the name.

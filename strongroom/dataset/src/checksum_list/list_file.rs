@@ -2,10 +2,12 @@
 
 use super::lines::Dialect;
 use super::read_list;
+use crate::findings::Kind;
 use crate::listed_sum::ListedSum;
 use crate::scratch_file::ScratchFile;
 use crate::source::{Source, SourceFile};
 use anyhow::Result;
+use bytes::Bytes;
 use gateway::BodyHasher;
 use host::text::TextReader;
 use std::fs::File;
@@ -14,8 +16,12 @@ use std::path::Path;
 use types::attributes::ChecksumAlgorithm::Sha256;
 use types::size::MIB;
 
+const PIECE_BYTES: u64 = 8 * MIB;
+
 pub(super) enum ListFile {
     Local(File),
+    /// A delivery may have a small list for each of its files.
+    Small(Bytes),
     /// Of an object.
     Copy(ScratchFile),
 }
@@ -25,9 +31,19 @@ impl ListFile {
         File::open(path).map(Self::Local)
     }
 
-    pub(super) fn copy_of(source: &Source, object: &SourceFile) -> Result<Self> {
-        let (mut copy, mut reader) = (ScratchFile::new()?, source.reader(object, &[], &[]));
-        while let Some(piece) = reader.next(8 * MIB)? {
+    /// A file of a source.
+    pub(super) fn of(source: &Source, file: &SourceFile) -> Result<Self> {
+        let mut reader = source.reader(file, &[], &[]);
+        if file.length <= PIECE_BYTES {
+            let only = reader.next(PIECE_BYTES)?.unwrap_or_default();
+            reader.finish()?;
+            return Ok(Self::Small(only.bytes));
+        }
+        if let Some(folder) = source.folder() {
+            return Self::at(&folder.join(&file.name)).map_err(|it| Kind::Unreadable.because(it));
+        }
+        let mut copy = ScratchFile::new()?;
+        while let Some(piece) = reader.next(PIECE_BYTES)? {
             copy.append(&piece.bytes)?;
         }
         reader.finish()?;
@@ -42,8 +58,14 @@ impl ListFile {
                 file.rewind()?;
                 Ok(Box::new(BufReader::new(file)))
             }
+            Self::Small(bytes) => Ok(Box::new(&bytes[..])),
             Self::Copy(copy) => Ok(Box::new(copy.reader(0..copy.end()))),
         }
+    }
+
+    /// From its beginning, in UTF-8.
+    pub(super) fn text(&self) -> io::Result<impl BufRead> {
+        Ok(BufReader::new(TextReader::new(self.bytes()?)?))
     }
 
     /// Returns the number of its checksums.
@@ -52,8 +74,7 @@ impl ListFile {
         dialect: Dialect,
         each: &mut dyn FnMut(ListedSum) -> Result<()>,
     ) -> Result<u64> {
-        let open = || Ok(BufReader::new(TextReader::new(self.bytes()?)?));
-        read_list(open, dialect, each)
+        read_list(|| self.text(), dialect, each)
     }
 
     /// This name, and its SHA-256.

@@ -6,7 +6,10 @@
 //! hashdeep.rs   hashdeep
 //! certutil.rs   certutil of Windows
 //! bag.rs        the manifests of a BagIt bag together, and what else a bag promises
-//! top.rs        the lists at the top of a delivery, such as SHA256SUMS
+//! names.rs      which files of a delivery are lists
+//! found.rs      reads all of those, in any folder
+//! anchor.rs     where the names of such a list lie in the delivery
+//! coverage.rs   what all lists together demand and prove
 //! list_file.rs  a list in a folder or in a bucket, as a file
 //! algorithm.rs  the algorithms that lists may use
 //! ```
@@ -14,15 +17,18 @@
 //! A list is read as a stream. A line that is not understood is refused with its number, and never skipped.
 
 mod algorithm;
+mod anchor;
 mod bag;
 mod certutil;
+mod coverage;
+mod found;
 mod hashdeep;
 mod lines;
 mod list_file;
+mod names;
 mod table;
 #[cfg(test)]
 mod tests;
-mod top;
 
 use super::findings::{Findings, Kind};
 use super::listed_sum::ListedSum;
@@ -31,6 +37,7 @@ use super::spool::{Sorted, Spool};
 use algorithm::{ALGORITHMS, parse_sum};
 use anyhow::{Context, Result, ensure};
 use bag::Bag;
+pub(super) use coverage::Coverage;
 use lines::Dialect;
 use list_file::ListFile;
 use parking_lot::Mutex;
@@ -38,11 +45,10 @@ use std::fs;
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use top::TopLists;
 
 const NO_CHECKSUMS: &str = "it has no checksums";
 
-/// One list, the lists at the top of the source, or the manifests of a bag.
+/// The list that the user has named, or the manifests of a bag.
 pub(super) struct ChecksumList {
     origin: Origin,
     /// Each round of an import reads the list again.
@@ -57,7 +63,6 @@ enum Origin {
         own_name: Option<String>,
     },
     Bag(Bag),
-    Top(TopLists),
 }
 
 /// What reading a list has found, beside its checksums.
@@ -70,14 +75,11 @@ struct Reading {
 }
 
 impl ChecksumList {
-    /// The list that the user has `named`, or else those that the source brings along.
+    /// The list that the user has `named`, or else the bag that the source is.
     pub(super) fn find(named: Option<&Path>, source: &Arc<Source>) -> Result<Option<Self>> {
         let origin = match named {
             Some(path) => Some(Origin::of_path(path, source)?),
-            None => match Bag::of_source(source)? {
-                Some(bag) => Some(Origin::Bag(bag)),
-                None => TopLists::of_source(source)?.map(Origin::Top),
-            },
+            None => Bag::of_source(source)?.map(Origin::Bag),
         };
         Ok(origin.map(|origin| Self {
             origin,
@@ -88,7 +90,6 @@ impl ChecksumList {
     pub(super) fn read(&self, each: &mut dyn FnMut(ListedSum) -> Result<()>) -> Result<()> {
         let reading = match &self.origin {
             Origin::Bag(bag) => bag.read(each)?,
-            Origin::Top(lists) => lists.read(each)?,
             Origin::File { path, dialect, .. } => {
                 let mut read = || {
                     let file = ListFile::at(path)?;
@@ -122,34 +123,39 @@ impl ChecksumList {
     }
 
     /// Whether a file of the source is right without a checksum.
-    pub(super) fn need_not_have(&self, name: &str) -> bool {
+    fn need_not_have(&self, name: &str) -> bool {
         match &self.origin {
             Origin::Bag(bag) => !bag.has_in_payload(name),
-            Origin::Top(lists) => lists.has(name) || lists.is_signed_by(name),
             Origin::File { .. } => self.is_itself(name),
         }
     }
 
     /// The beginning of a sentence about what it has proven.
-    pub(super) fn scope(&self) -> &'static str {
+    fn scope(&self) -> &'static str {
         match self.origin {
             Origin::Bag(_) => "all files in data/ match",
-            Origin::Top(_) => "all listed files match",
             Origin::File { .. } => "all files match",
         }
     }
 
     /// A list cannot have its own checksum, although `sha256sum * > SUMS` writes one.
-    pub(super) fn is_itself(&self, name: &str) -> bool {
+    fn is_itself(&self, name: &str) -> bool {
         match &self.origin {
             Origin::File { own_name, .. } => own_name.as_deref() == Some(name),
-            Origin::Top(lists) => lists.has(name),
             Origin::Bag(_) => false,
         }
     }
 
+    /// Whether it has taken the checksums from this file of the source.
+    fn has_read(&self, name: &str) -> bool {
+        match &self.origin {
+            Origin::Bag(bag) => bag.has_manifest(name),
+            Origin::File { .. } => self.is_itself(name),
+        }
+    }
+
     /// Its name and its own SHA-256 as it was read, for the description of a version.
-    pub(super) fn describe(&self) -> String {
+    fn describe(&self) -> String {
         self.with_reading(|reading| reading.description.clone())
     }
 

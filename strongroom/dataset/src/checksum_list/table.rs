@@ -144,11 +144,7 @@ impl Layout {
                 .filter(|name| !name.is_empty());
             let sum = parse_sum(sum.trim(), algorithm).with_context(|| format!("line {line}"))?;
             ensure!(!name.is_empty(), "line {line}: the name is missing");
-            each(ListedSum {
-                name: name.to_owned(),
-                sum: Some(sum),
-                line,
-            })?;
+            each(ListedSum::new(name.to_owned(), Some(sum), line))?;
         }
         Ok(())
     }

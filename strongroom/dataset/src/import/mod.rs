@@ -79,7 +79,7 @@ pub(super) struct Options {
     target: Location,
     #[command(flatten)]
     create: CreateOption,
-    /// The supplier's checksums: from sha256sum, md5sum, hashdeep, certutil, PowerShell or a spreadsheet [default: a BagIt bag's manifests, or a SHA256SUMS at the top of the source]
+    /// The supplier's checksums: from sha256sum, md5sum, hashdeep, certutil, PowerShell or a spreadsheet. The lists in the source, such as SHA256SUMS, are always used
     #[arg(long, value_name = "FILE")]
     checksums: Option<PathBuf>,
     /// Name this version, such as v1, if everything matches
@@ -224,9 +224,11 @@ pub(super) fn run(client: &S3Client, options: &Options, receiver: Receiver<'_>) 
         "--keep-empty-folders is for a folder; the empty objects of a bucket are always copied"
     );
     // A store that moves with all its history is copied as it is. Only a version makes a claim about its lists.
-    let list = match options.carry_over && options.tag.is_none() {
-        true => None,
-        false => ChecksumList::find(options.checksums.as_deref(), &source)?,
+    let uses_lists = !options.carry_over || options.tag.is_some();
+    let list = if uses_lists {
+        ChecksumList::find(options.checksums.as_deref(), &source)?
+    } else {
+        None
     };
     let tag = Tag::of(client, options, &location)?;
     let named_before = tag.as_ref().filter(|tag| tag.exists);
@@ -258,6 +260,7 @@ pub(super) fn run(client: &S3Client, options: &Options, receiver: Receiver<'_>) 
     let import = Import {
         source: &source,
         list: list.as_ref(),
+        uses_found_lists: uses_lists,
         target,
         is_dry: options.dry_run || named_before.is_some(),
         keeps_empty_folders: options.keep_empty_folders,
@@ -439,8 +442,8 @@ impl Tag {
             return Ok(None);
         }
         let mut source = format!("an import of {}", import.source.describe());
-        if let Some(list) = import.list {
-            source += &format!(", verified against {}", list.describe());
+        if let Some(lists) = round.coverage.describe() {
+            source += &format!(", verified against {lists}");
         }
         for pattern in &import.source.exclusions.exclude {
             source += &format!(", without {pattern}");
@@ -607,7 +610,8 @@ fn print_summary(
             "substituted_files": totals.substituted_files,
             "only_in_bucket": round.leftover_count,
             "problems": problems,
-            "checksums": import.list.map(ChecksumList::describe),
+            "checksums": round.coverage.describe(),
+            "unlisted_files": round.coverage.unlisted_files,
             "dry_run": import.is_dry,
             "left_behind": left_behind,
             "named": named.map(|version| &version.name),
@@ -646,9 +650,9 @@ fn print_summary(
             printable(pattern.as_str())
         );
     }
-    match import.list {
-        Some(list) if problems == 0 => {
-            text += &format!("\n{} {}", list.scope(), printable(&list.describe()));
+    match round.coverage.describe() {
+        Some(lists) if problems == 0 => {
+            text += &format!("\n{} {}", round.coverage.scope(), printable(&lists));
             text += &totals.exceptions();
         }
         None if import.source.folder().is_some() => {

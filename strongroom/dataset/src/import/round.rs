@@ -3,7 +3,7 @@
 use super::saving::Saving;
 use super::target::{StoredObjects, Target};
 use super::transfer::{self, Job, Totals, Transfer};
-use crate::checksum_list::ChecksumList;
+use crate::checksum_list::{ChecksumList, Coverage};
 use crate::findings::{Findings, Kind};
 use crate::matching::{ListedSums, MatchedFile, Spelling};
 use crate::source::{Scan, Source};
@@ -17,6 +17,8 @@ use types::ObjectKey;
 pub(super) struct Import<'a> {
     pub(super) source: &'a Source,
     pub(super) list: Option<&'a ChecksumList>,
+    /// Whether the other lists of checksums in the source count.
+    pub(super) uses_found_lists: bool,
     pub(super) target: Target<'a>,
     /// Nothing is changed.
     pub(super) is_dry: bool,
@@ -30,6 +32,7 @@ pub(super) struct Round {
     pub(super) bytes: u64,
     pub(super) source_digest: u128,
     pub(super) totals: Totals,
+    pub(super) coverage: Coverage,
     pub(super) folders: EmptyFolders,
     pub(super) saving: Option<Saving>,
     /// The objects that the source does not have.
@@ -74,7 +77,12 @@ impl Import<'_> {
             list.read(&mut |sum| sums.push(&sum))?;
         }
         let scan = self.source.scan(findings)?;
-        let plan = self.plan(&scan, sums, findings)?;
+        let mut coverage = Coverage::default();
+        if self.uses_found_lists {
+            let files = (self.source, &scan.by_folded_name);
+            coverage = Coverage::read(files, self.list, self.jobs, findings, &mut sums)?;
+        }
+        let plan = self.plan(&scan, sums, &mut coverage, findings)?;
         if !self.is_dry {
             self.target.create()?;
         }
@@ -100,6 +108,7 @@ impl Import<'_> {
             bytes: scan.bytes,
             source_digest: scan.digest,
             totals,
+            coverage,
             folders: batches.folders,
             saving: batches.saving,
             leftovers: batches.leftovers.finish()?,
@@ -110,7 +119,13 @@ impl Import<'_> {
         })
     }
 
-    fn plan(&self, scan: &Scan, sums: ListedSums, findings: &Findings) -> Result<Plan> {
+    fn plan(
+        &self,
+        scan: &Scan,
+        sums: ListedSums,
+        coverage: &mut Coverage,
+        findings: &Findings,
+    ) -> Result<Plan> {
         let mut plan = Spool::new()?;
         sums.join(
             &scan.by_folded_name,
@@ -119,30 +134,23 @@ impl Import<'_> {
             |_| None,
             |mut matched| {
                 let name = matched.file.name.clone();
-                if self.list.is_some_and(|list| list.is_itself(&name)) {
-                    matched.sums.clear();
-                }
-                let is_right = findings.catch(&name, self.check(&matched))?.is_some();
+                let checked = self
+                    .check_name(&name)
+                    .and_then(|()| coverage.check(self.list, &mut matched));
+                let is_right = findings.catch(&name, checked)?.is_some();
                 plan.push(name, &is_right.then_some(matched))
             },
         )?;
         plan.finish()
     }
 
-    fn check(&self, MatchedFile { file, sums }: &MatchedFile) -> Result<()> {
-        if ObjectKey::try_from(format!("{}{}", self.target.location.prefix, file.name)).is_err() {
+    fn check_name(&self, name: &str) -> Result<()> {
+        if ObjectKey::try_from(format!("{}{name}", self.target.location.prefix)).is_err() {
             return Err(
                 Kind::InvalidName.because("its key would be empty, or longer than 1024 bytes")
             );
         }
-        match self.list {
-            Some(list)
-                if sums.is_empty() && !file.is_folder() && !list.need_not_have(&file.name) =>
-            {
-                Err(Kind::Extra.because("the list of checksums does not have it"))
-            }
-            _ => Ok(()),
-        }
+        Ok(())
     }
 }
 

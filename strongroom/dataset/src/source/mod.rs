@@ -400,10 +400,10 @@ impl FileReader<'_> {
             };
             let found = self.list_hasher.sum(*algorithm, &digests);
             if found != *value {
-                let (found, value, line) = (hex::encode(found), hex::encode(value), listed.line);
-                return Err(Kind::Different.because(format!(
-                    "its checksum is {found}, and line {line} has {value}"
-                )));
+                let (found, value, line) =
+                    (hex::encode(found), hex::encode(value), listed.origin());
+                return Err(Kind::Different
+                    .because(format!("its checksum is {found}, and {line} has {value}")));
             }
         }
         Ok(digests)

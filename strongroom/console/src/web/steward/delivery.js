@@ -131,6 +131,10 @@ function result({ delivery, is_running, progress, findings, finding_count, notes
         isDone &&
           summary?.checksums === null &&
           h('p', {}, 'There is no list of checksums, so nothing shows that the supplier’s folder is complete.'),
+        isDone &&
+          summary?.checksums &&
+          summary.unlisted_files > 0 &&
+          h('p', {}, `In no list of checksums, so not checked: ${plural(summary.unlisted_files, 'file')}.`),
         [...notes, ...(totals?.left_behind ?? []).map((it) => `Left behind: ${it}`)].map((it) =>
           h('p', {}, visible(it)),
         ),
@@ -221,7 +225,7 @@ export function delivery(_, values) {
         submit,
         path('folder', 'Folder', { required: true, hint: 'On the machine that runs the console' }),
         path('checksums', 'The supplier’s checksums', {
-          hint: 'The whole path of a list or a table. A SHA256SUMS in the folder is used by itself',
+          hint: 'The whole path of a list or a table. Lists in the folder, such as SHA256SUMS, are always used',
         }),
         field(values, 'bucket', 'Data set', {
           required: true,
