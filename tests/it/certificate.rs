@@ -203,9 +203,8 @@ fn a_cluster_is_not_healthy_while_clients_refuse_its_authority() {
         cluster.start_again().unwrap();
         let why = format!("refuse the cluster's authority, which is valid only from {first_year}");
         wait_until("the status names the authority", SOON, || {
-            let status = cluster.run(&["status"]).unwrap();
-            let text = String::from_utf8_lossy(&status.stdout);
-            status.status.code() == Some(3) && text.contains(&why)
+            let status = cluster.status().unwrap_or_default();
+            status["whole"] == false && status["warnings"].to_string().contains(&why)
         });
     }
     cluster.stop().unwrap();
@@ -215,7 +214,7 @@ fn a_cluster_is_not_healthy_while_clients_refuse_its_authority() {
     cluster.set("STRONGROOM_S3_KEY", &files[1]);
     cluster.start_again().unwrap();
     wait_until("the cluster is whole", SOON, || {
-        cluster.run(&["status"]).unwrap().status.success()
+        cluster.status().is_ok_and(|it| it["whole"] == true)
     });
     fs::remove_dir_all(files[0].parent().unwrap()).unwrap();
 }

@@ -227,7 +227,7 @@ def test_a_second_site_and_the_way_back(halls):
     wait_until(lambda: "metadata_replication_lag_bytes 3\n" in a.run("strongroom metrics"))
     replicate(a, b, "live")
     assert (b.state("live"), b.state("live--v3")) == (a.state("live"), a.state("live--v3"))
-    assert "hall-b lacks 0 B and 0 s" in a.run("strongroom status")
+    assert "hall-b lacks 0 B and 0 s" in a.begin("strongroom status").communicate()[0]
     assert "is equal" in a.run(f"strongroom dataset compare s3://live {b.target()}")
     shown = b.json("strongroom dataset transfers s3://live")["mirror"]["shows"]["name"]
     destroying = f"strongroom destroy begin --reason slip --dataset {shown}"

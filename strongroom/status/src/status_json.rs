@@ -1,4 +1,4 @@
-//! The status of a cluster for programs.
+//! The status of a cluster for programs: its JSON, and what decides its exit code.
 
 use super::checkup::{Finding, Level};
 use super::recovery::RecoveryWarning;
@@ -35,6 +35,19 @@ impl ClusterStatus {
         }
         value["whole"] = self.is_whole().into();
         value["verdict"] = json!(Verdict::of(self));
+        value["warnings"] = json!(self.warnings());
+        let notes = self.other_findings().into_iter();
+        let notes = notes.filter(|it| it.level == Level::Good);
+        value["notes"] = json!(Vec::from_iter(notes.map(|it| self.as_warning(&it))));
+        value
+    }
+
+    /// Whether `status` exits with 3: something is missing, or it warns of anything.
+    pub fn needs_attention(&self) -> bool {
+        !self.is_whole() || Verdict::of(self).level > Level::Good || !self.warnings().is_empty()
+    }
+
+    fn warnings(&self) -> Vec<RecoveryWarning> {
         let mut warnings = Vec::from_iter(checkup::warnings(self));
         warnings.extend(self.recovery().iter().flat_map(recovery::warnings));
         warnings.extend(self.row_cache_warnings());
@@ -43,21 +56,21 @@ impl ClusterStatus {
                 .iter()
                 .flat_map(|health| super::sites::warnings(&health.sites)),
         );
-        let mut notes = Vec::new();
-        for finding in self.other_findings() {
-            let shown = RecoveryWarning {
-                title: finding.title.to_owned(),
-                detail: self.server_names.in_text(&finding.text),
-                command: None,
-            };
-            match finding.level {
-                Level::Good => notes.push(shown),
-                Level::Warn | Level::Bad => warnings.push(shown),
-            }
+        warnings.extend(self.other_warnings().map(|it| self.as_warning(&it)));
+        warnings
+    }
+
+    fn as_warning(&self, finding: &Finding) -> RecoveryWarning {
+        RecoveryWarning {
+            title: finding.title.to_owned(),
+            detail: self.server_names.in_text(&finding.text),
+            command: None,
         }
-        value["warnings"] = json!(warnings);
-        value["notes"] = json!(notes);
-        value
+    }
+
+    pub(crate) fn other_warnings(&self) -> impl Iterator<Item = Finding> {
+        let all = self.other_findings().into_iter();
+        all.filter(|it| it.level > Level::Good)
     }
 
     /// The findings that have a line in the text, and no part in the verdict.
@@ -75,17 +88,76 @@ impl ClusterStatus {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::status::samples::sound;
     use messages::healing::HealingStatus;
+    use messages::redundancy::RackTolerance;
+    use messages::row_cache::{RowCacheState, RowEngine};
+    use messages::upkeep::ClusterHealth;
+    use types::{ByteCount, NodeId};
+
+    fn pause(health: &mut ClusterHealth, paused: bool) {
+        let mut work = HealingStatus::default();
+        work.pace.paused = paused;
+        health.healing = Some(work);
+    }
+
+    fn hold_deletions(health: &mut ClusterHealth, held: bool) {
+        let keys = json!({ "key_files": messages::recovery::KeyFilesState::NotNeeded, "ring": 1 });
+        let status = json!({ "keys": keys, "backups": { "server": 1 }, "deletions_held": held });
+        health.recovery = Some(serde_json::from_value(status).unwrap());
+    }
+
+    fn outgrow_sled(health: &mut ClusterHealth) {
+        let cache = RowCacheState {
+            engine: RowEngine::Sled,
+            bytes: ByteCount::new(9 << 30),
+            verified: true,
+            verifying: None,
+            rewriting: None,
+        };
+        health.row_caches = vec![(NodeId::new(2), cache)];
+    }
+
+    fn crowd_racks(health: &mut ClusterHealth, is_crowded: bool) {
+        health.racks = Some(RackTolerance {
+            spare: 0,
+            is_crowded,
+        });
+    }
+
+    /// A cluster needs attention exactly if its status says `WARNING`, and it is whole all the same.
+    #[test]
+    fn every_warning_needs_attention() {
+        type Change = fn(&mut ClusterHealth);
+        let cases: [(Change, bool); 10] = [
+            (|_| (), false),
+            (|it| it.silent_members = vec![NodeId::new(2)], true),
+            (|it| it.tolerates = Some(0), true),
+            (|it| crowd_racks(it, false), false),
+            (|it| crowd_racks(it, true), true),
+            (|it| pause(it, false), false),
+            (|it| pause(it, true), true),
+            (|it| hold_deletions(it, false), false),
+            (|it| hold_deletions(it, true), true),
+            (outgrow_sled, true),
+        ];
+        for (change, warns) in cases {
+            let mut status = sound();
+            change(status.health.as_mut().unwrap());
+            let text = status.to_string();
+            assert_eq!(status.needs_attention(), warns, "{text}");
+            assert_eq!(text.contains("WARNING"), warns, "{text}");
+            assert_eq!(status.json()["whole"], true, "{text}");
+        }
+    }
 
     #[test]
     fn paused_repairs_are_a_warning() {
         let mut status = sound();
         let warns = |json: serde_json::Value| json["warnings"].to_string().contains("paused");
         assert!(!warns(status.json()));
-        let mut work = HealingStatus::default();
-        work.pace.paused = true;
-        status.health.as_mut().unwrap().healing = Some(work);
+        pause(status.health.as_mut().unwrap(), true);
         assert!(warns(status.json()));
     }
 }

@@ -10,6 +10,7 @@ use messages::checkup::GatewayState;
 use messages::redundancy::DiskContent;
 use messages::shard_store::{DiskReport, DiskState};
 use messages::upkeep::RepairBacklog;
+use std::collections::BTreeSet;
 use std::fmt;
 use types::NodeId;
 use types::wording::plural;
@@ -166,7 +167,12 @@ impl fmt::Display for ClusterStatus {
             writeln!(f, "{line}")?;
         }
         for warning in self.row_cache_warnings() {
-            writeln!(f, "rows     {warning}")?;
+            writeln!(f, "WARNING  {warning}")?;
+        }
+        // Their own lines have the details.
+        let titles = BTreeSet::from_iter(self.other_warnings().map(|it| it.title));
+        for title in titles.into_iter().filter(|it| *it != verdict.title) {
+            writeln!(f, "WARNING  {title}")?;
         }
         self.write_servers(f, &verdict.servers_away)
     }

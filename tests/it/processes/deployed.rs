@@ -122,7 +122,7 @@ fn a_file_makes_a_cluster_and_changes_it() {
         "kill $(cat {of_c}/pid); sed -i s/127.1.0.3/127.1.0.13/ {of_c}/storage.toml"
     ));
     wait_until("c is missed", SOON, || !hall.is_whole());
-    let status = String::from_utf8(hall.attempt(&["status"]).stdout).unwrap();
+    let status = hall.status(&[]);
     assert!(
         status.contains("\nserver   c does not answer; it has 1 disk "),
         "{status}"
@@ -176,7 +176,7 @@ fn a_file_makes_a_cluster_and_changes_it() {
         hall.run(&["deploy", "apply", &file]);
         hall.run(&["deploy", "plan", &file]) == "the cluster is as the file says\n"
     });
-    let status = hall.run(&["status"]);
+    let status = hall.status(&[]);
     assert!(status.contains("\nspinning 3 disks at 2+1: "), "{status}");
     let servers = hall.run(&["server", "ls"]);
     let of_b = servers
@@ -189,7 +189,7 @@ fn a_file_makes_a_cluster_and_changes_it() {
 
 /// The three disks are on one file system, in three servers. Other tests write there, too, so the figures are not exact.
 fn assert_shared_space_counts_once(hall: &Hall) {
-    let status: Value = serde_json::from_str(&hall.run(&["status", "--json"])).unwrap();
+    let status: Value = serde_json::from_str(&hall.status(&["--json"])).unwrap();
     let counted = status["capacity"]["raw_free"].as_u64().unwrap();
     let mut df = Command::new("df");
     let printed = df.args(["-B1", "--output=avail"]).arg(&hall.folder);

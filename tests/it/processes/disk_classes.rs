@@ -44,7 +44,7 @@ fn add_spinning_disks(cluster: &mut Joined) {
     }
     cluster.command(&["group", "create"]).unwrap();
     wait_until("all disks serve", SOON, || {
-        cluster.command(&["status"]).is_ok()
+        super::says_whole(&cluster.attempt(&["status", "--json"]).unwrap())
     });
 }
 

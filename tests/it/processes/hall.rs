@@ -175,14 +175,19 @@ impl Hall {
         }
     }
 
+    /// What `status` prints, whether it warns or not.
+    pub(super) fn status(&self, options: &[&str]) -> String {
+        let output = self.attempt(&[&["status"], options].concat());
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     pub(super) fn is_whole(&self) -> bool {
-        self.attempt(&["status"]).status.success()
+        super::says_whole(&self.attempt(&["status", "--json"]))
     }
 
     /// Whether the cluster is whole, and no disk still has to be compared with the metadata.
     pub(super) fn is_compared(&self) -> bool {
-        let status = self.attempt(&["status"]);
-        status.status.success() && !String::from_utf8_lossy(&status.stdout).contains("provisional")
+        self.is_whole() && !self.status(&[]).contains("provisional")
     }
 
     pub(super) fn log(&self) -> String {

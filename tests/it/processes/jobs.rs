@@ -24,7 +24,7 @@ fn a_job_that_keeps_failing_or_panics_shows_in_the_status() {
     until(
         &cluster,
         "status",
-        0,
+        3,
         &[
             "WARNING: A background job keeps failing",
             r#""copies of the group table" has failed on"#,
@@ -59,7 +59,7 @@ fn a_job_that_keeps_failing_or_panics_shows_in_the_status() {
         "WARNING: A server has restarted after a panic",
         r#"in "repairs" on"#,
     ];
-    until(&cluster, "status", 0, &named);
+    until(&cluster, "status", 3, &named);
     until(&cluster, "jobs", 3, &["panicked", "!not known"]);
 
     cluster.storage[0].stop().unwrap();

@@ -55,6 +55,11 @@ use strongroom_tests::{Content, Processes, wait_until};
 
 const SOON: Duration = Duration::from_secs(90);
 
+/// Whether `status --json` has found that everything serves. Its exit code also counts warnings.
+fn says_whole(status: &std::process::Output) -> bool {
+    serde_json::from_slice::<serde_json::Value>(&status.stdout).is_ok_and(|it| it["whole"] == true)
+}
+
 fn client(cluster: &Processes) -> Client {
     let keys = cluster.credentials().unwrap();
     let url = format!("http://{}", cluster.gateway.address("s3").unwrap());

@@ -48,8 +48,8 @@ impl Week {
 
     fn until_whole(&self) {
         wait_until("the cluster is whole", 2 * SOON, || {
-            let status = self.cluster.attempt(&["status"]).unwrap();
-            status.status.success() && self.json(&["status"])["health"]["tolerates"] == 1
+            let status = self.json(&["status"]);
+            status["whole"] == true && status["health"]["tolerates"] == 1
         });
     }
 

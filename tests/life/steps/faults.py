@@ -380,6 +380,9 @@ def ask_status(life: Life, name: str) -> None:
     def is_true() -> bool:
         return not is_good() or life.probe(name, 0).ok
 
+    answer = site.ask("status")
+    if answer.ok and "WARNING" in answer.out:
+        life.report(Promise.TRUE, "a warning shows in the exit code", answer.text)
     # A storage server may be down and healed.
     down = [it for it in hall.troubles if re.search("(metadata|gateway) is (down|lost)", it)]
     if down and is_good():

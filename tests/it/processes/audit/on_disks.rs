@@ -140,7 +140,7 @@ async fn finished_files_live_on_the_disks() {
         fs::write(&first, damaged).unwrap();
         assert_names(&report(&cluster, &["--object", "corpus/small"]), &ids);
 
-        let status = cluster.command(&["status", "--json"]).unwrap();
+        let status = cluster.attempt(&["status", "--json"]).unwrap();
         let status: Value = serde_json::from_slice(&status.stdout).unwrap();
         let old = status["disks"].as_array().unwrap().iter();
         let old = Vec::from_iter(old.map(|disk| disk["disk"].to_string()));

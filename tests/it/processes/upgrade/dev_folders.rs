@@ -51,10 +51,10 @@ async fn a_folder_with_disks_opens() {
             make_bucket(&support::client(&cluster), backup).await;
             // A start waits only for a quorum, and the status is not good while the third server catches up.
             until("the status is good", || {
-                cluster.run(&["status"]).unwrap().status.success()
+                cluster.status().unwrap()["whole"] == true
             })
             .await;
-            assert!(done(&cluster, &["status"]).contains("6 of 6 serving"));
+            assert_eq!(cluster.serving().unwrap(), 6);
             done(&cluster, &["metadata", "transfer", servers]);
             done(&cluster, &["metadata", "backup", backup]);
             let home = match servers {

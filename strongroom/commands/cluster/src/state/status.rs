@@ -21,7 +21,7 @@ pub struct Options {
 /// How long the gateways may take to report their withheld events.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Prints the status. Scripts see from the exit code whether everything serves, and could be restored.
+/// Prints the status. Scripts see from the exit code whether anything needs an operator.
 pub fn run(options: Options) -> Result<Exit> {
     let status = report(&options.cluster)?;
     if options.cluster.json {
@@ -29,8 +29,7 @@ pub fn run(options: Options) -> Result<Exit> {
     } else {
         write_line(status.to_string().trim_end())?;
     }
-    let has_key = cluster_status::checkup::missing_key(&status).is_none();
-    Ok(Exit::of_check(status.is_whole() && has_key))
+    Ok(Exit::of_check(!status.needs_attention()))
 }
 
 pub fn report(cluster: &Cluster) -> Result<ClusterStatus> {
