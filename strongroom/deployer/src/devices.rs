@@ -47,7 +47,7 @@ fn of_machine(server: Server<'_>, state: Option<&ClusterState>) -> Result<Vec<St
     for (device, folder) in printed.lines().skip(1).zip(folders) {
         ensure!(
             !device.is_empty() || !is_new(folder, server.machine, state),
-            "nothing was changed, because the server finds no folder {folder}; mount its disk there, or correct the file"
+            "nothing was changed, because the server finds no folder {folder}; mount its disk there, or correct the file. Then run `strongroom deploy apply` again"
         );
     }
     let mut devices = printed.lines();

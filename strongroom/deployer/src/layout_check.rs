@@ -102,7 +102,7 @@ impl<'a> FutureDisks<'a> {
             let (shards, parity) = (profile.total_shards(), profile.parity_shards());
             ensure!(
                 !self.is_stuck(profile),
-                "{refusal}: {profile} takes {shards} disks, with at most {parity} on a server or in a rack. Add a server or disks to the file"
+                "{refusal}: {profile} takes {shards} disks, with at most {parity} on a server or in a rack. Add a server or disks to the file, and run `strongroom deploy apply` again"
             );
         }
         let mut classes = DiskClass::ALL.into_iter();
@@ -137,7 +137,7 @@ impl<'a> FutureDisks<'a> {
         if data > room {
             let (data, room) = (display::size(data), display::size(room));
             bail!(
-                "{refusal}: it is {data}, and they have room for {room}. Add disks to the file, or delete objects"
+                "{refusal}: it is {data}, and they have room for {room}. Add disks to the file, or delete objects, and run `strongroom deploy apply` again"
             );
         }
         Ok(())
@@ -235,7 +235,7 @@ impl<'a> FutureDisks<'a> {
                 ),
                 (Some(false), true) => (None, vec![effect]),
                 (Some(false), false) => bail!(
-                    "nothing was changed, because the servers cannot hold the file's profile: {needs}. Add servers to the file, or keep profile = \"{in_use}\""
+                    "nothing was changed, because the servers cannot hold the file's profile: {needs}. Add servers to the file, or keep profile = \"{in_use}\", and run `strongroom deploy apply` again"
                 ),
                 // The cluster began too small for its profile.
                 (Some(true), false) => (

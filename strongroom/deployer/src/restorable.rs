@@ -53,7 +53,7 @@ pub(super) fn await_copy(target: &Cluster, timeout: Duration) -> Result<Option<S
             eprintln!("note: {warning}");
             attention_if(
                 true,
-                "the file is applied, but the cluster has no recovery key",
+                "the file is applied, but the cluster has no recovery key; run: strongroom recovery new-key",
             )?;
         }
         match obstacle(&status, waited) {
@@ -63,7 +63,8 @@ pub(super) fn await_copy(target: &Cluster, timeout: Duration) -> Result<Option<S
                 return Ok(file.filter(|it| it.exists()).map(|it| keeping_advice(&it)));
             }
             Some(why) if waited > timeout => bail!(
-                "the data disks have no current copy of the metadata after {} s: {why}",
+                "the data disks have no current copy of the metadata after {} s: {why}. `strongroom recovery status` \
+                 shows its progress; then apply the file again",
                 timeout.as_secs()
             ),
             Some(_) => std::thread::sleep(POLL_INTERVAL),

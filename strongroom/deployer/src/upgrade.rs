@@ -32,6 +32,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use types::{HostAddress, NodeId};
 
+const AGAIN: &str = "Then run `strongroom upgrade` again";
 /// Between two looks at a process that restarts.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -141,7 +142,7 @@ pub fn run(options: Options) -> Result<()> {
     }
     let timeout = Duration::from_secs(60 * options.minutes);
     if let Some(doubt) = health::doubt(cluster) {
-        bail!("nothing was restarted, because the cluster is not healthy: {doubt}");
+        bail!("nothing was restarted, because the cluster is not healthy: {doubt}. {AGAIN}");
     }
     leave_out_dead_servers(&mut restarts, cluster)?;
     let mut done = 0;
@@ -413,7 +414,10 @@ impl Restart {
                     self.command
                 ),
                 Err(error) if began.elapsed() > timeout => {
-                    return Err(error.context("it does not answer after its restart"));
+                    return Err(error.context(format!(
+                        "it does not answer after its restart. On its machine, see `journalctl -u strongroom-{}`. {AGAIN}",
+                        ca::Role::from(self.role)
+                    )));
                 }
                 _ => std::thread::sleep(POLL_INTERVAL),
             }

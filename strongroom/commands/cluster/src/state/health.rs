@@ -22,6 +22,7 @@ const GATEWAYS_TIMEOUT: Duration = Duration::from_secs(15);
 const SILENT_MS: u64 = 5_000;
 /// A metadata server that lacks more entries of the log has not caught up.
 const MAX_BEHIND: u64 = 1_000;
+const SEE_STATUS: &str = "`strongroom status` shows what is missing";
 
 /// Waits until the cluster is whole. Fails with the reason if that takes too long. The time begins again while a
 /// metadata server catches up, which takes hours in a large cluster.
@@ -81,11 +82,11 @@ fn wait_while(timeout: Duration, doubt: impl Fn() -> Option<String>) -> Result<(
     }
 }
 
-/// Why the cluster is not whole, if it is not.
+/// Why the cluster is not whole, if it is not, and the command that leads on.
 pub fn doubt(cluster: &Cluster) -> Option<String> {
     let found = DisksWithSlots::ask(cluster)
         .and_then(|used| look(cluster, &|status| doubt_of_status(status, &used)));
-    found.unwrap_or_else(|error| Some(format!("{error:#}")))
+    found.unwrap_or_else(|error| Some(format!("{error:#}; {SEE_STATUS}")))
 }
 
 fn look(
@@ -101,7 +102,13 @@ fn look(
     }
     for server in cluster.gateways(GATEWAYS_TIMEOUT)? {
         let ready = server.text("/readyz");
-        ready.with_context(|| format!("asking whether {} is ready", server.address))?;
+        if let Err(error) = ready {
+            return Ok(Some(format!(
+                "the gateway at {} is not ready: {error:#}. Start it. If it is gone for good, find it with `strongroom server \
+                 ls`, and run `strongroom server rm`",
+                server.address
+            )));
+        }
         // Each gateway must reach every disk.
         if let Some(doubt) = judge(&server.get("/status")?) {
             return Ok(Some(doubt));
@@ -135,17 +142,28 @@ impl DisksWithSlots {
 
 fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
     if !members.iter().any(|member| member.leader) {
-        return Some("the metadata servers have no leader".to_owned());
+        return Some(
+            "the metadata servers have no leader; start those that `strongroom metadata status` shows as silent".to_owned(),
+        );
     }
     members.iter().find_map(|member| {
+        let number = member.node.number();
+        let start = format!("start it, or if it is gone for good: strongroom server revoke {number}");
         let why = match member.silent_ms {
-            None => "has not answered yet".to_owned(),
+            None => format!("has not answered yet; {start}"),
             Some(silent) if silent > SILENT_MS => {
-                format!("has not answered for {} s", silent / 1000)
+                format!("has not answered for {} s; {start}", silent / 1000)
             }
-            Some(_) if member.behind > MAX_BEHIND => format!("is {} entries behind", member.behind),
-            Some(_) if !member.voter && !member.reader => "does not vote yet".to_owned(),
-            Some(_) if member.full => "has an almost full disk".to_owned(),
+            Some(_) if member.behind > MAX_BEHIND => format!(
+                "is {} entries behind; wait until `strongroom metadata status` shows that it has caught up",
+                member.behind
+            ),
+            Some(_) if !member.voter && !member.reader => {
+                format!("does not vote yet; run: strongroom metadata add {number}")
+            }
+            Some(_) if member.full => {
+                "has an almost full disk; free some space there, until `strongroom metadata status` shows room".to_owned()
+            }
             Some(_) => return None,
         };
         Some(format!(
@@ -158,11 +176,16 @@ fn doubt_of_members(members: &[MetadataMember]) -> Option<String> {
 fn doubt_of_disks<'a>(mut disks: impl Iterator<Item = &'a DiskReport>) -> Option<String> {
     let disk = disks.find(|disk| disk.state != DiskState::Serving || disk.uncompared)?;
     let (state, why) = disk_state_text(disk);
-    let doubt = format!("{} is {state}", disk.disk);
-    Some(if why.is_empty() {
-        doubt
+    let (name, number) = (disk.disk, disk.disk.number());
+    let next = if disk.state == DiskState::Serving {
+        "wait until `strongroom status` no longer says `provisional`".to_owned()
     } else {
-        format!("{doubt}: {why}")
+        format!("bring it back, or move its data to other disks: strongroom disk drain {number}")
+    };
+    Some(if why.is_empty() {
+        format!("{name} is {state}; {next}")
+    } else {
+        format!("{name} is {state}: {why}; {next}")
     })
 }
 
@@ -183,29 +206,40 @@ fn doubt_of_status(status: &ClusterStatus, used: &DisksWithSlots) -> Option<Stri
         return Some(doubt);
     }
     if let Some(refused) = &status.refused {
-        return Some(format!("uploads are refused: {refused}"));
+        return Some(format!("uploads are refused: {refused}; {SEE_STATUS}"));
     }
     let health = status.health.as_ref();
     let missing: u64 = health.map_or(0, |health| {
         health.repairs.iter().map(|one| one.shards).sum()
     });
     if missing > 0 {
-        return Some(format!("{missing} shards wait for repair"));
+        let mut healing = status.health.iter().flat_map(|health| &health.healing);
+        let next = if healing.any(|it| it.pace.paused) {
+            "repairs are paused; run: strongroom repair resume"
+        } else {
+            "`strongroom repair status` shows the time left"
+        };
+        return Some(format!("{missing} shards wait for repair; {next}"));
     }
     if !status.is_readable() {
-        return Some("some data cannot be read".to_owned());
+        return Some(
+            "some data cannot be read; bring disks back, or see: strongroom unreadable ls"
+                .to_owned(),
+        );
     }
     if let Some(stopped) = status
         .metadata
         .iter()
         .find_map(|server| server.stopped.as_ref())
     {
-        return Some(format!("a metadata server has stopped: {stopped}"));
+        return Some(format!(
+            "a metadata server has stopped: {stopped}; restart it, and see: strongroom metadata status"
+        ));
     }
     let fault = checkup::findings(status)
         .into_iter()
         .find(|finding| finding.is_fault);
-    fault.map(|it| format!("{} {}", it.topic, it.text))
+    fault.map(|it| format!("{} {}; {SEE_STATUS}", it.topic, it.text))
 }
 
 #[cfg(test)]
@@ -224,7 +258,7 @@ mod tests {
         assert_eq!(doubt_of_status(&status, &DisksWithSlots(others)), None);
         assert_eq!(
             doubt_of_status(&status, &DisksWithSlots([(disk, 1)].into())).unwrap(),
-            "disk1 is absent: it is empty"
+            "disk1 is absent: it is empty; bring it back, or move its data to other disks: strongroom disk drain 1"
         );
     }
 
@@ -240,10 +274,8 @@ mod tests {
             let slots = known.iter().map(|it| (it.disk, 0)).collect();
             doubt_of_status(&status, &DisksWithSlots(slots))
         };
-        assert_eq!(
-            doubt(&status.disks).unwrap(),
-            "disk1 is absent: server4 does not answer"
-        );
+        let why = doubt(&status.disks).unwrap();
+        assert!(why.starts_with("disk1 is absent: server4 does not answer; "));
         assert_eq!(doubt(&status.disks[2..]), None);
     }
 
@@ -281,7 +313,7 @@ mod tests {
         }
     }
 
-    /// A metadata server that is away, behind or waiting for its vote is a reason to wait.
+    /// A metadata server that is away, behind or waiting for its vote is a reason to wait, which names a command.
     #[test]
     fn metadata_servers_are_doubted() {
         let reader = MetadataMember {
@@ -305,7 +337,9 @@ mod tests {
             let mut unwell = well(2);
             change(&mut unwell);
             let doubt = doubt_of_members(&[well(1), unwell]).unwrap();
-            assert_eq!(doubt, format!("metadata server 2 {expected}"));
+            let (cause, next) = doubt.split_once("; ").unwrap();
+            assert_eq!(cause, format!("metadata server 2 {expected}"));
+            assert!(next.contains("strongroom "), "{doubt}");
         }
     }
 }
