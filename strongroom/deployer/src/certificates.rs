@@ -32,7 +32,7 @@ pub(super) fn reissue_for_operator(wanted: &ClusterDescription, target: &Cluster
     let text = Zeroizing::new(files::read_text(&file)?);
     let key = text.split("-----BEGIN CERTIFICATE").next();
     let key = key.filter(|key| key.contains("PRIVATE KEY"));
-    let key = key.with_context(|| format!("{} does not begin with its key", file.display()))?;
+    let key = key.with_context(|| format!("{} does not begin with its key; make a new one on a metadata server: strongroom certificate --role operator", file.display()))?;
     let new = reissue(
         &command_of(find_issuer(wanted, target)?, &[]),
         &ca::to_pem(old),
@@ -64,8 +64,11 @@ pub(super) fn replacement(
     names: &[String],
 ) -> (String, Input) {
     let file = quoted(&server.certificate_file());
+    // A renewal since the plan has replaced the key, too. The first line of a certificate has its serial number.
+    let first_line = quoted(old.lines().nth(1).unwrap_or_default());
     let script = format!(
-        "umask 077 && sed '/BEGIN CERTIFICATE/,/END CERTIFICATE/d' {file} >{file}.new && cat >>{file}.new && \
+        "grep -qF {first_line} {file} || {{ echo the server has just renewed its certificate >&2; exit 1; }}; \
+         umask 077 && sed '/BEGIN CERTIFICATE/,/END CERTIFICATE/d' {file} >{file}.new && cat >>{file}.new && \
          grep -q 'END CERTIFICATE' {file}.new && sync {file}.new && mv {file}.new {file}"
     );
     let (replace, restart) = (
@@ -95,8 +98,10 @@ pub(super) fn find_issuer<'a>(
                 .is_some_and(is_member)
     };
     let server = servers_of(wanted).into_iter().find(can_sign);
-    server
-        .context("certificates have to be signed, and no metadata server's machine can be reached")
+    server.context(
+        "certificates have to be signed, and no metadata server's machine can be reached. Correct `host` or [commands] in \
+         the file. If those machines are lost: strongroom deploy restore",
+    )
 }
 
 fn command_of(issuer: Server<'_>, names: &[String]) -> Issuer {

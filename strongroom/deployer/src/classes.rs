@@ -1,6 +1,7 @@
 //! The classes of disks that a file asks for, beside those with which disks were admitted.
 
 use super::description::{ClusterDescription, Machine};
+use super::refusal::Refusal;
 use super::state::{ClusterState, KnownDisk};
 use messages::admin::ServerRole;
 use std::collections::BTreeSet;
@@ -22,9 +23,9 @@ pub(super) fn after(wanted: &ClusterDescription, state: &ClusterState) -> BTreeS
     classes
 }
 
-/// A note for each disk that the file lists under another class than its own.
-pub(super) fn notes(wanted: &ClusterDescription, state: &ClusterState) -> Vec<String> {
-    let mut notes = Vec::new();
+/// A refusal for each disk that the file lists under another class than its own.
+pub(super) fn refusals(wanted: &ClusterDescription, state: &ClusterState) -> Vec<Refusal> {
+    let mut refusals = Vec::new();
     for machine in wanted.with_role(ServerRole::Storage) {
         for KnownDisk { disk, folder, .. } in disks_of(machine, state) {
             let stays = |it: &&String| machine.disks.contains(it) && !machine.drain.contains(it);
@@ -33,15 +34,16 @@ pub(super) fn notes(wanted: &ClusterDescription, state: &ClusterState) -> Vec<St
             };
             let (admitted, listed) = (state.class_of(*disk), machine.class_of(folder));
             if admitted != listed {
-                notes.push(format!(
-                    "{}: {folder} ({disk}) was admitted as {admitted}, and stays so. To make it {listed}, drain it, empty its \
-                     folder, and apply the file without the drain",
-                    machine.name
+                let name = &machine.name;
+                refusals.push(Refusal::new(
+                    format!("{name}: {folder} ({disk}) was admitted as {admitted}, and the file lists it as {listed}"),
+                    "List it as before. Or add it to `drain`, empty its folder once it has left, and remove it from `drain`",
+                    Vec::new(),
                 ));
             }
         }
     }
-    notes
+    refusals
 }
 
 fn disks_of<'s>(machine: &Machine, state: &'s ClusterState) -> Vec<&'s KnownDisk> {

@@ -12,6 +12,7 @@ mod warnings;
 pub(crate) use commands::{CommandTemplates, fill, fill_named};
 pub(crate) use machine::{Machine, ports};
 
+use super::server_config::ConfigKey;
 use super::toml_reader::{Lined, Mistake, TomlReader};
 use load_balancer::LoadBalancer;
 use messages::admin::ServerRole;
@@ -120,9 +121,10 @@ impl ClusterDescription {
         }
     }
 
-    /// The lines about proxies that each gateway's configuration must have. `None`: the file leaves them as they are.
-    pub(crate) fn proxy_lines(&self) -> Option<Vec<String>> {
-        self.load_balancer.as_ref().map(LoadBalancer::gateway_lines)
+    /// What each gateway's configuration must say about proxies. Empty: the file leaves that as it is.
+    pub(crate) fn proxy_keys(&self) -> Vec<ConfigKey> {
+        let balancers = self.load_balancer.iter();
+        balancers.flat_map(LoadBalancer::gateway_keys).collect()
     }
 
     /// The machines that stay, and have a role.
@@ -283,6 +285,22 @@ leaving = \"no\"
             let text = format!("{WELL}rack = \"{rack}\"\n");
             let found = ClusterDescription::parse(&text, Path::new(".")).err();
             assert_eq!(found.unwrap_or_default().len(), mistakes, "{rack:?}");
+        }
+    }
+
+    /// Servers listen on IPv6 if nothing else reaches them.
+    #[test]
+    fn the_host_decides_where_servers_listen() {
+        for (lines, listen) in [
+            ("host = '10.0.0.2'", Some("0.0.0.0")),
+            ("host = 'fd00::2'", Some("::")),
+            ("host = 'fd00::2'\nlisten = 'fd00::2'", Some("fd00::2")),
+            ("host = 'fd00::2'\nlisten = '0.0.0.0'", None),
+        ] {
+            let text = WELL.replace("host = \"10.0.0.2\"", lines);
+            let read = ClusterDescription::parse(&text, Path::new(".")).ok();
+            let found = read.map(|it| it.machines[1].listen_ip().to_string());
+            assert_eq!(found.as_deref(), listen, "{lines}");
         }
     }
 

@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! file --description--> what is wanted ---.
-//!                                         plan --> steps --> printed, or done by perform
+//!                                         plan --> steps --> printed, or done by perform; or refusals
 //! cluster --state-----> what there is ----'
 //! ```
 //!
 //! `replication/` adds the services that carry buckets to other sites. `haproxy` writes the configuration of a load balancer.
-//! `whereabouts` and `moves` follow servers to new addresses. `first_start` sets up root keys and copies of backups.
+//! `whereabouts` and `moves` follow servers to new addresses. `inspection` reads their files, and `server_config`
+//! changes them. `first_attempt` goes on with a first `apply` that got stuck. `root_key` sets up root keys.
 //! `restorable` guards the disks of a lost cluster, and waits for the copy of the metadata.
 //! `take_back` replaces the servers of reinstalled machines. `restore` brings the cluster of a file back after its
 //! metadata servers were lost. `upgrade` is `strongroom upgrade`, which restarts the servers of a file in turn.
@@ -23,18 +24,21 @@ mod data_disks;
 mod description;
 mod devices;
 mod disk_folders;
-mod first_start;
+mod first_attempt;
 mod haproxy;
+mod inspection;
 mod layout_check;
 mod moves;
 mod names;
 mod perform;
 mod plan;
-mod proxy_lines;
+mod refusal;
 mod remote;
 mod replication;
 mod restorable;
 mod restore;
+mod root_key;
+mod server_config;
 mod settings;
 mod state;
 mod steps;
@@ -48,8 +52,8 @@ use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use cli::output::json_text::write_json;
 use cluster_commands::state::health;
-use description::ClusterDescription;
 use description::replication::Replication;
+use description::{ClusterDescription, Machine};
 use host::stdout::write_line;
 use messages::recovery::KeyFilesState;
 use serde_json::json;
@@ -58,6 +62,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use toml_reader::Mistake;
 use types::wording::plural;
+
+const AGAIN: &str = "apply the file again";
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -128,7 +134,7 @@ pub fn run(options: Options) -> Result<()> {
             ))
         }
         Action::Plan { file } => {
-            let wanted = read_with_files(&file)?;
+            let wanted = with_hosts(read_with_files(&file)?);
             let (mut plan, mut warnings) =
                 (moves::of_metadata_servers(&wanted, target)?, Vec::new());
             if plan.steps.is_empty() {
@@ -138,6 +144,12 @@ pub fn run(options: Options) -> Result<()> {
                 plan.notes.push(
                     "`apply` plans the other steps once the metadata servers have moved".to_owned(),
                 );
+            }
+            if let Some(first) = first_attempt::find(&wanted, target) {
+                plan.notes.push(format!(
+                    "{} has the first metadata server already. `apply` goes on with it, and then plans only what is missing",
+                    first.machine.name
+                ));
             }
             if target.json {
                 let steps = plan.steps.iter();
@@ -166,40 +178,8 @@ pub fn run(options: Options) -> Result<()> {
             minutes,
             force,
         } => {
-            let wanted = read_with_files(&file)?;
-            restorable::refuse_used_disks(&wanted, target)?;
-            certificates::reissue_for_operator(&wanted, target)?;
-            let moves = moves::of_metadata_servers(&wanted, target)?;
-            warn(&moves.notes);
-            perform::perform(&moves.steps, target, "apply the file again")?;
-            let mut plan = make_plan(&wanted, target)?;
-            anyhow::ensure!(
-                moves.steps.is_empty()
-                    || !plan.steps.iter().any(|step| step.action.is_irreversible()),
-                "the metadata servers have moved. Some further steps cannot be undone: read `plan`, then apply the file again"
-            );
-            plan.steps.retain_mut(|step| match &mut step.action {
-                steps::Action::MayStop { patience, .. } => {
-                    *patience = Duration::from_secs(60 * minutes);
-                    !force
-                }
-                _ => true,
-            });
-            warn(&wanted.warnings);
-            warn(&plan.shared_devices);
-            perform::perform(&plan.steps, target, "apply the file again")?;
-            health::wait(target, Duration::from_secs(60 * minutes))?;
-            warn(&plan.notes);
-            let key = restorable::await_copy(target, Duration::from_secs(60 * minutes))?;
-            let mut warnings = recovery_warnings(target, false)?;
-            warnings.extend(key);
-            warn(&warnings);
-            match target.json {
-                true => write_json(
-                    &json!({ "steps": plan.steps.len(), "notes": plan.notes, "shared_devices": plan.shared_devices, "warnings": warnings }),
-                ),
-                false => write_line("the cluster is healthy"),
-            }
+            let wanted = with_hosts(read_with_files(&file)?);
+            apply(&wanted, target, Duration::from_secs(60 * minutes), force)
         }
         Action::Targets { file } => match target.json {
             true => write_json(&targets::as_json(&read(&file)?)),
@@ -212,8 +192,71 @@ pub fn run(options: Options) -> Result<()> {
                 false => write_line(&text),
             }
         }
-        Action::Restore(options) => restore::run(&read(&options.file)?, &options, target),
+        Action::Restore(options) => {
+            restore::run(&with_hosts(read(&options.file)?), &options, target)
+        }
     }
+}
+
+fn apply(
+    wanted: &ClusterDescription,
+    target: &Cluster,
+    timeout: Duration,
+    force: bool,
+) -> Result<()> {
+    restorable::refuse_used_disks(wanted, target)?;
+    first_attempt::resume(wanted, target, AGAIN)?;
+    certificates::reissue_for_operator(wanted, target)?;
+    let moves = moves::of_metadata_servers(wanted, target)?;
+    warn(&moves.notes);
+    perform::perform(&moves.steps, target, AGAIN)?;
+    // `is_unseen`: `plan` could not show these steps.
+    let carry_out = |mut plan: plan::Plan, is_unseen: bool| -> Result<plan::Plan> {
+        anyhow::ensure!(
+            !is_unseen || !plan.steps.iter().any(|step| step.action.is_irreversible()),
+            "the file is applied in part, and some further steps cannot be undone. Read `strongroom deploy plan`, then {AGAIN}"
+        );
+        plan.steps.retain_mut(|step| match &mut step.action {
+            steps::Action::MayStop { patience, .. } => {
+                *patience = timeout;
+                !force
+            }
+            _ => true,
+        });
+        perform::perform(&plan.steps, target, AGAIN)?;
+        health::wait(target, timeout)?;
+        Ok(plan)
+    };
+    let plan = make_plan(wanted, target)?;
+    warn(&wanted.warnings);
+    warn(&plan.shared_devices);
+    let mut plan = carry_out(plan, !moves.steps.is_empty())?;
+    let mut steps = plan.steps.len();
+    if plan.is_partial {
+        plan = carry_out(make_plan(wanted, target)?, true)?;
+        steps += plan.steps.len();
+    }
+    warn(&plan.notes);
+    let key = restorable::await_copy(target, timeout)?;
+    let mut warnings = recovery_warnings(target, false)?;
+    warnings.extend(key);
+    warn(&warnings);
+    cli::attention_if(
+        plan.is_uncertain,
+        "some servers were not compared with the file. Once their machines can be asked, run `strongroom deploy apply` again",
+    )?;
+    if target.json {
+        return write_json(
+            &json!({ "steps": steps, "notes": plan.notes, "shared_devices": plan.shared_devices, "warnings": warnings }),
+        );
+    }
+    write_line("the cluster is healthy")
+}
+
+/// Looks up the host names on which it depends where servers listen.
+fn with_hosts(mut wanted: ClusterDescription) -> ClusterDescription {
+    wanted.machines.iter_mut().for_each(Machine::look_up_host);
+    wanted
 }
 
 /// What would keep the cluster from being restored: now, or after its ring key is replaced.
@@ -236,14 +279,22 @@ fn recovery_warnings(target: &Cluster, replaces_ring_key: bool) -> Result<Vec<St
 }
 
 fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan> {
-    let mut state = state::read(target, wanted).context("asking the cluster what there is")?;
+    let mut state = state::read(target, wanted).context(
+        "asking the cluster what there is. If its metadata servers are stopped, start them. If they are lost, run \
+         `strongroom deploy restore`",
+    )?;
     let mut first = Vec::new();
     if let Some(state) = &mut state {
         first = moves::of_other_servers(wanted, state, target)?;
         take_back::refuse_lost_servers(wanted, state, target.cluster_id()?)?;
+        // Those steps change the files of servers.
+        if first.is_empty() {
+            state.inspections = inspection::inspect(wanted, state)?;
+        }
     }
     let mut plan = plan::plan(wanted, state.as_ref());
     plan.steps.splice(..0, first);
+    refusal::refuse(&plan.refusals)?;
     plan.shared_devices = devices::notes(wanted, state.as_ref())?;
     if let Some(state) = &state {
         take_back::refuse_former(wanted, state)?;
@@ -253,7 +304,6 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
         plan.steps.extend(step);
         plan.notes.extend(notes);
         plan.notes.extend(disks.spinning_note());
-        plan.notes.extend(first_start::notes(wanted, state));
     }
     let known = state.as_ref().map(|_| target.server_names()).transpose()?;
     names::add_steps(
@@ -263,6 +313,7 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
         &known.unwrap_or_default(),
     );
     replication::plan::add_steps(&mut plan, wanted, target)?;
+    refusal::refuse(&plan.refusals)?;
     Ok(plan)
 }
 
@@ -270,7 +321,7 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
 pub(crate) fn read(file: &Path) -> Result<ClusterDescription> {
     let text = host::files::read_text(file)?;
     let folder = file.parent().unwrap_or(Path::new("."));
-    ClusterDescription::parse(&text, folder).map_err(|mistakes| refusal(file, &mistakes))
+    ClusterDescription::parse(&text, folder).map_err(|mistakes| wrong_file(file, &mistakes))
 }
 
 /// The same, and checks the files that its replications name.
@@ -284,11 +335,11 @@ fn read_with_files(file: &Path) -> Result<ClusterDescription> {
     mistakes.sort();
     match mistakes.is_empty() {
         true => Ok(wanted),
-        false => Err(refusal(file, &mistakes)),
+        false => Err(wrong_file(file, &mistakes)),
     }
 }
 
-fn refusal(file: &Path, mistakes: &[Mistake]) -> anyhow::Error {
+fn wrong_file(file: &Path, mistakes: &[Mistake]) -> anyhow::Error {
     let lines = mistakes.iter().map(|mistake| format!("\n  {mistake}"));
     anyhow::anyhow!(
         "{} has {}:{}",

@@ -11,6 +11,7 @@ use super::certificates;
 use super::description::{ClusterDescription, Machine, ports};
 use super::plan::Plan;
 use super::remote::{Server, listens, on_each, servers_of};
+use super::server_config::listeners;
 use super::state::{ClusterState, KnownServer};
 use super::steps::{Action, Input, Step, quoted};
 use super::whereabouts::{self, FoundServer};
@@ -18,10 +19,9 @@ use anyhow::Result;
 use cli::client::cluster::{Cluster, MetadataAddresses};
 use host::server_folder::MOVED_MEMBERS;
 use messages::admin::ServerRole::{Gateway, Metadata};
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
-use types::{HostAddress, NodeId};
+use types::NodeId;
 
 /// It needs no running server.
 pub(super) fn of_metadata_servers(wanted: &ClusterDescription, target: &Cluster) -> Result<Plan> {
@@ -175,37 +175,17 @@ pub(super) fn of_other_servers(
 }
 
 fn move_server(found: &FoundServer<'_>, issuer: Server<'_>) -> Step {
-    let (server, machine, ports) = (found.server, found.server.machine, ports(found.server.role));
-    let main = if server.role == Gateway {
-        "s3_tls"
-    } else {
-        "listen"
-    };
-    let edits = [
-        (main, ports.listen),
-        ("admin", ports.admin),
-        ("health", ports.health),
-    ]
-    .map(|(key, port)| {
+    let (server, machine) = (found.server, found.server.machine);
+    let edits = listeners(server.role).map(|(key, port)| {
         format!(
             "s|^{key} *= *\"[^\"]*:{port}\"|{key} = \"{}\"|",
-            SocketAddr::new(machine.listen, port)
+            SocketAddr::new(machine.listen_ip(), port)
         )
     });
     let edit = server
         .commands
         .as_user(&["sed", "-i", &edits.join("; "), &server.config_file()]);
-    let old_host = found.recorded.as_ref().map(HostAddress::host);
-    let kept = found
-        .certificate
-        .names
-        .iter()
-        .filter(|name| Some(*name) != old_host.as_ref());
-    let names = BTreeSet::from_iter(
-        kept.chain(&machine.names)
-            .cloned()
-            .chain([found.address().host()]),
-    );
+    let names = machine.certificate_names();
     let (replace, input) =
         certificates::replacement(server, issuer, &found.pem, &Vec::from_iter(names));
     let what = format!(

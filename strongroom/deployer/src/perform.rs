@@ -128,7 +128,7 @@ pub(super) fn reissue(issuer: &Issuer, old: &str) -> Result<String> {
     let new = CertificateDer::from_pem_slice(&printed).context("reading the new certificate")?;
     ensure!(
         ca::PeerCertificate::parse(&new)?.valid,
-        "the clocks of {} and of this machine differ; set them first",
+        "the clocks of {} and of this machine differ; set them first, as with: timedatectl set-ntp true",
         issuer.machine
     );
     Ok(ca::to_pem(&new))
@@ -201,6 +201,36 @@ fn fetch_operator(
     origin: ClusterOrigin,
     target: &Cluster,
 ) -> Result<()> {
+    if origin == ClusterOrigin::Restored {
+        // Without a profile, the next plan would make a new cluster.
+        copy_operator_files(shell, print, admin, target)?;
+        return await_first_server(target);
+    }
+    // With a profile, the next plan would not start the server again.
+    let trial = unconfirmed(target);
+    copy_operator_files(shell, print, admin, &trial)?;
+    confirm(&trial, target)
+}
+
+/// The cluster by a connection file that no later command takes for the operator's own.
+pub(super) fn unconfirmed(target: &Cluster) -> Cluster {
+    target.by_file(target.file().with_added_extension("unconfirmed"))
+}
+
+/// Makes the connection file of `trial` that of `target`, once the first metadata server answers.
+pub(super) fn confirm(trial: &Cluster, target: &Cluster) -> Result<()> {
+    await_first_server(trial)?;
+    let renamed = fs::rename(trial.file(), target.file());
+    renamed.with_context(|| format!("writing {}", target.file().display()))
+}
+
+/// Writes the connection file of `target`, and the files that it names.
+pub(super) fn copy_operator_files(
+    shell: &str,
+    print: &str,
+    admin: &HostAddress,
+    target: &Cluster,
+) -> Result<()> {
     let profile = std::path::absolute(target.file())?;
     let folder = profile.parent().unwrap_or(Path::new("/"));
     files::make_folder(folder)?;
@@ -219,16 +249,7 @@ fn fetch_operator(
         admin: vec![admin.clone()],
         metadata: theirs.metadata,
     };
-    if origin == ClusterOrigin::Restored {
-        // Without a profile, the next plan would make a new cluster.
-        found.write(&profile)?;
-        return await_first_server(target);
-    }
-    // With a profile, the next plan would not start the server again.
-    let trial = target.by_file(profile.with_added_extension("unconfirmed"));
-    found.write(trial.file())?;
-    await_first_server(&trial)?;
-    fs::rename(trial.file(), &profile).with_context(|| format!("writing {}", profile.display()))
+    found.write(&profile)
 }
 
 /// The profile changes last, because it tells the next plan that the move is complete.
@@ -245,12 +266,12 @@ fn set_addresses(moved: &[Arrival], target: &Cluster) -> Result<()> {
             arrival
                 .answers(target)
                 .then_some(())
-                .with_context(|| format!("{node} does not answer at {admin}; see its log"))
+                .with_context(|| format!("{node} does not answer at {admin}; on its machine, see: journalctl -u 'strongroom-*'"))
         })?;
         let member = profile.metadata.entry(node.get().to_string());
         member.and_modify(|known| known.clone_from(address));
     }
-    let trial = target.by_file(target.file().with_added_extension("unconfirmed"));
+    let trial = unconfirmed(target);
     // Other servers would name the old addresses.
     let admin = match profile.metadata.is_empty() {
         true => profile.admin.clone(),
@@ -277,15 +298,19 @@ fn set_addresses(moved: &[Arrival], target: &Cluster) -> Result<()> {
 
 fn await_ready(admin: &HostAddress, target: &Cluster) -> Result<()> {
     let server = target.server_at(admin.clone())?;
-    until_started(|| server.text("/readyz"))
-        .context("it is not ready after its restart; see its log")?;
+    until_started(|| server.text("/readyz")).context(
+        "it is not ready after its restart; on its machine, see: journalctl -u 'strongroom-*'",
+    )?;
     std::thread::sleep(NOTICE_TIME);
     Ok(())
 }
 
 fn await_first_server(target: &Cluster) -> Result<()> {
     let ask = || target.ask(async |servers: &RemoteMetadata| Ok(servers.members().await?));
-    until_started(ask).context("the first metadata server does not answer; see its log")
+    until_started(ask).context(
+        "the first metadata server does not answer. Check `host` and `listen` in the file, and on its machine: \
+         journalctl -u strongroom-metadata",
+    )
 }
 
 fn until_started<T>(ask: impl Fn() -> Result<T>) -> Result<()> {

@@ -109,14 +109,25 @@ impl Server<'_> {
 
     /// Whether the machine has the server's configuration. An error if that is not known.
     pub(super) fn is_installed(&self) -> Result<bool> {
-        let (data, role) = (quoted(&self.data()), ca::Role::from(self.role));
+        self.has_file(&format!("{}.toml", ca::Role::from(self.role)))
+    }
+
+    /// Whether the server's folder has this file. An error if that is not known.
+    pub(super) fn has_file(&self, name: &str) -> Result<bool> {
+        let data = quoted(&self.data());
         // `ls` fails for a folder that is there and cannot be read.
         let script = format!("if test -e {data}; then ls {data}; fi");
         let names = self.as_user(&["sh", "-c", &script])?;
-        let config = format!("{role}.toml");
-        Ok(String::from_utf8_lossy(&names)
-            .lines()
-            .any(|name| name == config))
+        Ok(String::from_utf8_lossy(&names).lines().any(|it| it == name))
+    }
+
+    /// For an operator: the commands that stop a server that has left, and make room for a new one.
+    pub(super) fn retirement(&self) -> [String; 2] {
+        let (data, name) = (self.data(), &self.machine.name);
+        let aside = self
+            .commands
+            .as_user(&["mv", "-T", &data, &format!("{data}.removed")]);
+        [self.fill(&self.commands.stop), aside].map(|command| format!("{name}: {command}"))
     }
 
     pub(super) fn config_file(&self) -> String {

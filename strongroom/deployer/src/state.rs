@@ -1,7 +1,7 @@
 //! Asks a running cluster what there is, to compare it with a file.
 
 use super::description::{ClusterDescription, Machine, ports};
-use super::proxy_lines::ProxyLines;
+use super::inspection::Inspection;
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
@@ -47,10 +47,8 @@ pub(super) struct ClusterState {
     pub(super) other_certificates: BTreeSet<String>,
     /// Machines whose gateway does not answer.
     pub(super) silent_gateways: BTreeSet<String>,
-    /// Machines whose gateway trusts other proxies than the file names.
-    pub(super) other_proxies: BTreeSet<String>,
-    /// Machines that cannot be asked about that.
-    pub(super) unknown_proxies: BTreeSet<String>,
+    /// What the machines have of the servers. Empty unless they were asked.
+    pub(super) inspections: BTreeMap<NodeId, Inspection>,
     /// The disks of revoked servers, by the machine in which they were found.
     pub(super) adoptable: BTreeMap<String, Vec<DiskId>>,
 }
@@ -195,24 +193,9 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
     for machine in wanted.with_role(ServerRole::Gateway) {
         if state.find(machine, ServerRole::Gateway).is_some() {
             look_at_gateway(machine, &mut state)?;
-            look_at_proxies(machine, wanted, &mut state);
         }
     }
     Ok(Some(state))
-}
-
-fn look_at_proxies(machine: &Machine, wanted: &ClusterDescription, state: &mut ClusterState) {
-    let Some(lines) = wanted.proxy_lines() else {
-        return;
-    };
-    let commands = &wanted.commands;
-    let found = ProxyLines { commands, machine };
-    let machines = match found.are(&lines) {
-        Ok(true) => return,
-        Ok(false) => &mut state.other_proxies,
-        Err(_) => &mut state.unknown_proxies,
-    };
-    machines.insert(machine.name.clone());
 }
 
 fn look_at_gateway(machine: &Machine, state: &mut ClusterState) -> Result<()> {

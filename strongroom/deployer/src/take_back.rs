@@ -99,9 +99,10 @@ fn find_lost_servers(
         for new in of_role(server.role).filter(|it| state.find(it.machine, it.role).is_none()) {
             ensure!(
                 new.is_installed().is_ok(),
-                "{node} is not on {} any more, and {} cannot be asked whether it has that server",
+                "{node} is not on {} any more, and {} cannot be asked whether it has that server. Make this work there: {} true",
                 server.machine.name,
-                new.machine.name
+                new.machine.name,
+                new.fill(&new.commands.shell)
             );
         }
         let (machine, folder) = (&server.machine.name, server.data());
@@ -149,8 +150,9 @@ fn find_lost_servers(
                     .find(found.server.machine, ServerRole::Storage)
                     .is_some()
                     || !found.server.is_installed()?,
-                "{machine} has {disk} of {node}, but cannot join to adopt it: {} holds a server",
-                found.server.data()
+                "{machine} has {disk} of {node}, but cannot join to adopt it: {} holds a server. Move that away:\n  {}",
+                found.server.data(),
+                found.server.retirement().join("\n  ")
             );
             state.servers.remove(at);
             lost.push(LostServer {
@@ -178,8 +180,10 @@ pub(super) fn refuse_former(wanted: &ClusterDescription, state: &ClusterState) -
     let refuse = |server: Server<'_>| {
         ensure!(
             !server.is_installed().is_ok_and(|is| is),
-            "{} holds a server that is not in the cluster, such as a revoked one. Delete it from the file, or reinstall its machine",
-            server.data()
+            "{} holds a server that is not in the cluster, such as a revoked one. Take that role out of the file, or reinstall \
+             its machine. If you trust the machine, move the server away:\n  {}",
+            server.data(),
+            server.retirement().join("\n  ")
         );
         Ok(())
     };

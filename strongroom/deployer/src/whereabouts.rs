@@ -10,7 +10,6 @@ use anyhow::{Result, bail};
 use ca::PeerCertificate;
 use cli::client::cluster::Cluster;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use types::{HostAddress, NodeId};
 
 pub(super) struct FoundServer<'a> {
@@ -74,15 +73,18 @@ pub(super) fn find<'a>(
             && recorded.port() != one.address().port()
         {
             bail!(
-                "{} has {node}, which joined as {recorded}; `deploy` knows only the usual ports",
-                machine.name
+                "{} has {node}, which joined as {recorded}; `deploy` knows only the usual ports. Take that role out of the file, \
+                 or let the server join anew after: strongroom server rm {}",
+                machine.name,
+                node.number()
             );
         }
         if let Some(other) = found.insert(node, one) {
             bail!(
-                "{} and {} both hold {node}; delete the copy",
+                "{} and {} both hold {node}. On the machine that has the copy, stop that server and move its folder away, as with:\n  {}",
                 other.server.machine.name,
-                machine.name
+                machine.name,
+                other.server.retirement().join("\n  ")
             );
         }
     }
@@ -111,18 +113,11 @@ impl FoundServer<'_> {
     /// Whether the file gives it another `host`, or it is down and has another `listen`.
     pub(super) fn has_moved(&self) -> bool {
         let Self { server, .. } = self;
-        let listen = SocketAddr::new(server.machine.listen, ports(server.role).listen);
-        let is_configured = || {
-            server
-                .as_user(&[
-                    "grep",
-                    "-qF",
-                    &format!("\"{listen}\""),
-                    &server.config_file(),
-                ])
-                .is_ok()
+        let listens_elsewhere = || {
+            let config = server.read_config().ok().flatten();
+            let listen = config.and_then(|it| it.listen(server.role));
+            listen.is_some_and(|it| !server.machine.is_reached_on(&it))
         };
-        self.recorded != Some(self.address())
-            || !(listen.ip().is_unspecified() || server.listens() || is_configured())
+        self.recorded != Some(self.address()) || !server.listens() && listens_elsewhere()
     }
 }

@@ -1,5 +1,8 @@
 //! A cluster that `strongroom deploy` makes from a file, with host names instead of IP addresses.
 
+mod edits;
+mod first_attempt;
+
 use super::SOON;
 use super::hall::Hall;
 use serde_json::Value;
@@ -160,7 +163,7 @@ fn a_file_makes_a_cluster_and_changes_it() {
     assert!(refused.contains("cannot take the data from b"), "{refused}");
     let d = machine(&hall, "d", address(&hosts, "d"), r#""storage""#, "");
     let spinning = format!(
-        "spinning_disks = [\"{}/c/slow-{{0..2}}\"]",
+        "rack = \"rack c\"\nspinning_disks = [\"{}/c/slow-{{0..2}}\"]",
         hall.folder.display()
     );
     let c = machine(&hall, "c", address(&hosts, "c"), r#""storage""#, &spinning);

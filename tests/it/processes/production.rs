@@ -80,15 +80,11 @@ async fn the_page_makes_a_secure_cluster() {
     let plan = ["deploy", "plan", file.as_str()];
     assert_eq!(hall.run(&plan), "the cluster is as the file says\n");
 
-    // Members that differ from the file are named, and not changed.
-    let changed = fs::read_to_string(&file)
-        .unwrap()
-        .replace("site-1", "site-2")
-        .replace("--key=root", "--key=other");
-    fs::write(&file, changed).unwrap();
-    let plan = json(hall, &plan);
-    assert_eq!(plan["steps"], serde_json::json!([]));
-    assert_eq!(plan["notes"].as_array().unwrap().len(), 6, "{plan}");
+    // No member gets another root key by itself.
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.replace("--key=root", "--key=other")).unwrap();
+    let refused = hall.refused(&plan);
+    assert_eq!(refused.matches("lacks the file's root_key").count(), 3);
     off_site.kill().unwrap();
     off_site.wait().unwrap();
 }

@@ -206,16 +206,24 @@ def lose_storage_server(life: Life, name: str, server: str) -> None:
 
 
 def deploy(life: Life, name: str) -> None:
-    site, line = life.sites[name], f"deploy apply {name}/cluster.toml"
-    if life.halls[name].troubles:
-        # It removes no server by itself, and names the commands for those that look lost.
-        refusal = site.ask(f"deploy plan {name}/cluster.toml").text
-        for command in re.findall(r"^  strongroom (server revoke \w+)$", refusal, re.MULTILINE):
-            life.must(name, site.run(command), "revoking a lost server")
-        # It joins the servers, and would then wait in vain for a whole cluster.
-        site.run(f"{line} --minutes 0")
-    else:
-        life.must(name, site.run(line), "`deploy apply`")
+    site, hall = life.sites[name], life.halls[name]
+    line = f"deploy apply {name}/cluster.toml"
+    # With troubles, it joins the servers, and would then wait in vain for a whole cluster.
+    line += " --minutes 0" if hall.troubles else ""
+    answer = site.run(line)
+    # It refuses servers that look lost, and then a drain that the file does not name.
+    ways_out = [r"server revoke \w+"] if hall.troubles else []
+    ways_out += [r"disk drain \w+ --cancel"] if hall.is_draining else []
+    for way_out in ways_out:
+        commands = re.findall(rf"^  strongroom ({way_out})$", answer.text, re.MULTILINE)
+        for command in commands:
+            life.must(name, site.run(command), "the command that a refusal names")
+            if command.endswith("--cancel"):
+                hall.drained, hall.is_draining = "", False
+        if commands:
+            answer = site.run(line)
+    if not hall.troubles:
+        life.must(name, answer, "`deploy apply`")
 
 
 @step("disks", 2, disks)

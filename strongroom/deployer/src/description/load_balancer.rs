@@ -1,6 +1,7 @@
 //! Reads the table `[load_balancer]`.
 
 use crate::description::Machine;
+use crate::server_config::ConfigKey;
 use crate::toml_reader::{Lined, TomlReader};
 use gateway::{ProxyMode, ProxyNetwork};
 use messages::admin::ServerRole;
@@ -65,14 +66,12 @@ impl LoadBalancer {
     }
 
     /// What a gateway's configuration must have.
-    pub(crate) fn gateway_lines(&self) -> Vec<String> {
-        if self.addresses.is_empty() {
-            return Vec::new();
-        }
-        let addresses = Vec::from_iter(self.addresses.iter().map(|it| format!("\"{it}\"")));
-        vec![
-            format!("trusted_proxies = [{}]", addresses.join(", ")),
-            format!("proxy_mode = \"{}\"", self.mode),
+    pub(crate) fn gateway_keys(&self) -> [ConfigKey; 2] {
+        let addresses = Vec::from_iter(self.addresses.iter().map(ToString::to_string));
+        let trusts = !addresses.is_empty();
+        [
+            ("trusted_proxies", trusts.then(|| addresses.into())),
+            ("proxy_mode", trusts.then(|| self.mode.to_string().into())),
         ]
     }
 

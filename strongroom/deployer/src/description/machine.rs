@@ -6,7 +6,7 @@ use crate::toml_reader::{Lined, TomlReader};
 use messages::admin::{ServerRole, is_rack_name};
 use server::certificates::s3_certificate::CertificateFiles;
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
 use toml::de::DeTable;
 use types::HostAddress;
@@ -19,8 +19,10 @@ pub(crate) struct Machine {
     pub(crate) name: String,
     /// The host name or IP address at which others reach it.
     pub(crate) host: String,
-    /// The IP address to listen on.
-    pub(crate) listen: IpAddr,
+    /// The IP address to listen on. `None`: all of them.
+    pub(crate) listen: Option<IpAddr>,
+    /// The IP addresses of `host`. Empty for a name until [`Self::look_up_host`] has found them.
+    host_ips: Vec<IpAddr>,
     pub(crate) roles: BTreeSet<ServerRole>,
     /// Whether its metadata server only answers reads.
     pub(crate) metadata_reader: bool,
@@ -31,7 +33,7 @@ pub(crate) struct Machine {
     pub(crate) spinning: Vec<String>,
     /// Those of `disks` that are emptied.
     pub(crate) drain: Vec<String>,
-    /// Further names in its certificate.
+    /// Further names in its certificate, as certificates spell them.
     pub(crate) names: Vec<String>,
     pub(crate) s3_certificate: Option<CertificateFiles>,
     /// Whether it leaves the cluster.
@@ -55,6 +57,16 @@ pub(crate) fn ports(role: ServerRole) -> Ports {
         listen,
         admin,
         health,
+    }
+}
+
+impl Ports {
+    /// The port in the address that the cluster records. A gateway has none for other servers.
+    pub(crate) fn recorded(&self, role: ServerRole) -> u16 {
+        match role {
+            ServerRole::Gateway => self.admin,
+            ServerRole::Metadata | ServerRole::Storage => self.listen,
+        }
     }
 }
 
@@ -86,11 +98,53 @@ impl Machine {
     /// The address that the cluster records for one of its servers. A gateway has no address for other servers, so that
     /// is the one for operators.
     pub(crate) fn recorded(&self, role: ServerRole) -> HostAddress {
-        let ports = ports(role);
-        self.at(match role {
-            ServerRole::Gateway => ports.admin,
-            _ => ports.listen,
-        })
+        self.at(ports(role).recorded(role))
+    }
+
+    /// A name that is not found gets the default of IPv4.
+    pub(crate) fn look_up_host(&mut self) {
+        if self.listen.is_none() && self.host_ips.is_empty() {
+            let found = (self.host.as_str(), 0).to_socket_addrs();
+            self.host_ips = found.into_iter().flatten().map(|it| it.ip()).collect();
+        }
+    }
+
+    /// The IP address that its servers listen on. By default all of IPv4, unless others reach the host only by IPv6.
+    pub(crate) fn listen_ip(&self) -> IpAddr {
+        let has_only_ipv6 = !self.host_ips.is_empty() && self.host_ips.iter().all(IpAddr::is_ipv6);
+        let all = if has_only_ipv6 {
+            Ipv6Addr::UNSPECIFIED.into()
+        } else {
+            Ipv4Addr::UNSPECIFIED.into()
+        };
+        self.listen.unwrap_or(all)
+    }
+
+    /// Whether a server that listens there is as the file says. `::` takes in IPv4, so it is always a default.
+    pub(crate) fn listens_as(&self, address: &HostAddress) -> bool {
+        let HostAddress::Ip(address) = address else {
+            return false;
+        };
+        address.ip() == self.listen_ip()
+            || self.listen.is_none() && address.ip() == Ipv6Addr::UNSPECIFIED
+    }
+
+    /// Whether a server that listens there can start, and is reached at `host`, as far as the file tells.
+    pub(crate) fn is_reached_on(&self, address: &HostAddress) -> bool {
+        let is_host = match address {
+            HostAddress::Ip(address) => self.host_ips.contains(&address.ip()),
+            HostAddress::Name { .. } => true,
+        };
+        self.listens_as(address) || self.listen.is_none() && is_host
+    }
+
+    /// The names that `join` puts into the certificates of its servers.
+    pub(crate) fn certificate_names(&self) -> BTreeSet<String> {
+        let mut names = BTreeSet::from_iter(self.names.iter().cloned());
+        names.insert(self.at(0).host());
+        let listen = self.listen.filter(|it| !it.is_unspecified());
+        names.extend(listen.map(|it| it.to_string()));
+        names
     }
 }
 
@@ -125,15 +179,8 @@ pub(super) fn read(
         let text = format!("{:?} is neither a host name nor an IP address", host.value);
         reader.mistake(host.line, text);
     }
-    let listen = reader.string(table, "listen");
-    let listen = match listen.map(|text| (text.line, text.value.parse())) {
-        None => Ipv4Addr::UNSPECIFIED.into(),
-        Some((_, Ok(listen))) => listen,
-        Some((line, Err(_))) => {
-            reader.mistake(line, "listen must be an IP address, without a port");
-            Ipv4Addr::UNSPECIFIED.into()
-        }
-    };
+    let host_ip = host.value.parse::<IpAddr>().ok();
+    let listen = read_listen(reader, table, host_ip);
     let roles = read_roles(reader, line, name, table);
     let metadata_reader = reader.flag(table, "metadata_reader");
     if metadata_reader && !roles.contains(&ServerRole::Metadata) {
@@ -165,16 +212,43 @@ pub(super) fn read(
         name: name.to_owned(),
         host: host.value,
         listen,
+        host_ips: Vec::from_iter(host_ip),
         roles,
         metadata_reader,
         rack: rack.map(|rack| rack.value),
         disks: values(disks),
         spinning,
         drain: values(drain),
-        names: values(names),
+        names: names
+            .iter()
+            .map(|it| as_in_certificates(&it.value))
+            .collect(),
         s3_certificate,
         leaving: reader.flag(table, "leaving"),
     }
+}
+
+fn read_listen(
+    reader: &mut TomlReader<'_>,
+    table: &DeTable<'_>,
+    host: Option<IpAddr>,
+) -> Option<IpAddr> {
+    let Lined { line, value } = reader.string(table, "listen")?;
+    let listen = value.parse::<IpAddr>().ok();
+    match (listen, host) {
+        (None, _) => reader.mistake(line, "listen must be an IP address, without a port"),
+        (Some(IpAddr::V4(_)), Some(IpAddr::V6(_))) => reader.mistake(
+            line,
+            "host is an IPv6 address, so nobody reaches this IPv4 one; remove listen",
+        ),
+        _ => {}
+    }
+    listen
+}
+
+fn as_in_certificates(name: &str) -> String {
+    name.parse::<IpAddr>()
+        .map_or_else(|_| name.to_ascii_lowercase(), |ip| ip.to_string())
 }
 
 fn read_roles(

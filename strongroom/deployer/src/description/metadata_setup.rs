@@ -1,4 +1,4 @@
-//! The table `[metadata]`: what a metadata server gets before its first start.
+//! The table `[metadata]`: the root key of metadata servers, and where they copy their backups.
 
 use crate::toml_reader::TomlReader;
 use server::backup::s3_backups::S3Place;
@@ -11,7 +11,6 @@ const KEEPERS: [&str; 3] = ["vault", "pkcs11", "program"];
 pub(crate) struct MetadataSetup {
     /// The arguments of `strongroom root-key`. Empty: the key stays in `root.key`.
     pub(crate) root_key: Vec<String>,
-    /// A valid place, so it has no character that TOML escapes.
     pub(crate) backup_s3: Option<String>,
 }
 

@@ -1,16 +1,17 @@
 //! The steps and notes for servers that the cluster has already.
 
 use super::planner::Planner;
-use crate::description::{ClusterDescription, Machine, ROLES};
+use crate::description::{ClusterDescription, Machine};
+use crate::inspection::Inspection;
+use crate::refusal::Refusal;
 use crate::state::{ClusterState, KnownDisk, KnownServer};
 use crate::steps::{Action, Input, NUMBER};
 use messages::admin::ServerRole;
-use std::collections::BTreeSet;
 use types::profile::DiskClass;
 use types::{HostAddress, NodeId};
 
 impl Planner<'_> {
-    /// Finishes what was interrupted, and adds disks, certificates and proxies. Returns whether disks are new, or stand
+    /// Finishes what was interrupted, and adds disks and certificates. Returns whether disks are new, or stand
     /// elsewhere.
     pub(super) fn complete(
         &mut self,
@@ -36,9 +37,12 @@ impl Planner<'_> {
                     } else {
                         "is a reader"
                     };
-                    self.plan.notes.push(format!(
-                        "{}: {} {is}, unlike in the file, and stays as it is. To change that, let it leave and join anew",
-                        machine.name, known.node
+                    let (name, node) = (&machine.name, known.node);
+                    let commands = self.removal_from(machine, known, state);
+                    self.plan.refusals.push(Refusal::new(
+                        format!("{name}: {node} {is}, unlike in the file"),
+                        "Change metadata_reader back, or remove the server, so that it joins anew",
+                        commands,
                     ));
                 }
                 false
@@ -51,7 +55,6 @@ impl Planner<'_> {
                 if silent {
                     self.start(machine, known.role, NUMBER);
                 }
-                self.change_proxies(machine, known.node, state);
                 false
             }
             ServerRole::Storage => self.add_disks(machine, known.node, state) || stands_elsewhere,
@@ -66,6 +69,10 @@ impl Planner<'_> {
             .filter(|disk| disk.node == node)
             .collect();
         if own.is_empty() {
+            // The folders with which it has joined may have been wrong.
+            if machine.drain.is_empty() {
+                self.configure_disks(machine, node, state, "gets the folders of the file");
+            }
             self.start(machine, role, &node.number());
             return true;
         }
@@ -75,10 +82,17 @@ impl Planner<'_> {
             return false;
         }
         if own.iter().any(|disk| disk.folder.is_none()) {
+            // A first attempt has admitted only some of its folders, and the groups must wait for the others.
+            let is_offline = matches!(state.inspections.get(&node), Some(Inspection::Offline));
+            if is_offline && state.profiles.is_empty() {
+                self.configure_disks(machine, node, state, "gets the folders of the file");
+                self.admit(machine);
+            }
             let start = self.commands.start.clone();
             self.service("starts, since it does not answer", &start, (machine, role));
+            self.plan.is_partial = true;
             self.plan.notes.push(format!(
-                "{}: its disks can be compared with the file once it answers; then apply the file again",
+                "{}: its disks are compared with the file once it reports all of them",
                 machine.name
             ));
             return false;
@@ -166,26 +180,6 @@ impl Planner<'_> {
         if gateways != state.admin {
             let about = "the operator's commands ask the gateways";
             self.step(about, Action::SetAdmin(gateways));
-        }
-    }
-
-    pub(super) fn report_strangers(&mut self, wanted: &ClusterDescription, state: &ClusterState) {
-        let mut known = BTreeSet::new();
-        for machine in &wanted.machines {
-            let found = ROLES.iter().filter_map(|role| state.find(machine, *role));
-            known.extend(found.map(|server| server.node));
-        }
-        for server in state
-            .servers
-            .iter()
-            .filter(|server| !known.contains(&server.node))
-        {
-            let (node, role) = (server.node, ca::Role::from(server.role));
-            let at = server.address.as_ref().map(|at| format!(" at {at}"));
-            self.plan.notes.push(format!(
-                "{node}, a {role} server{}, is not in the file, and stays as it is",
-                at.unwrap_or_default()
-            ));
         }
     }
 }

@@ -2,8 +2,7 @@
 
 use super::planner::Planner;
 use crate::description::{ClusterDescription, CommandTemplates, Machine, ports};
-use crate::first_start;
-use crate::remote::Server;
+use crate::root_key;
 use crate::steps::{Action, ClusterOrigin, Input, NUMBER, Step, quoted};
 use messages::admin::ServerRole;
 use std::net::SocketAddr;
@@ -39,7 +38,6 @@ impl Planner<'_> {
     pub(super) fn join(&mut self, machine: &Machine, role: ServerRole) {
         let data = self.commands.data(machine, role);
         let addresses = addresses(machine, role);
-        let names = machine.names.join(",");
         let disks = DiskClass::ALL.map(|class| machine.folders(class).join(","));
         let [certificate, key] = ["s3.pem", "s3.key"].map(|file| format!("{data}/{file}"));
         let mut words = vec!["join", "--token", "-", "--data", &data];
@@ -51,9 +49,6 @@ impl Planner<'_> {
         }
         if role == ServerRole::Metadata {
             words.push("--copy-settings");
-        }
-        if !names.is_empty() {
-            words.extend(["--name", &names]);
         }
         let own_certificate = machine.s3_certificate.is_some() && role == ServerRole::Gateway;
         if own_certificate {
@@ -71,7 +66,7 @@ impl Planner<'_> {
             self.copy_certificate(machine);
         }
         if role == ServerRole::Gateway {
-            self.set_proxies(machine);
+            self.configure_new(machine, role);
         }
         self.start(machine, role, NUMBER);
     }
@@ -118,14 +113,11 @@ impl Planner<'_> {
     }
 
     fn prepare_metadata(&mut self, machine: &Machine) {
-        let server = Server {
-            commands: self.commands,
-            machine,
-            role: ServerRole::Metadata,
-        };
+        let server = self.server(machine, ServerRole::Metadata);
         self.plan
             .steps
-            .extend(first_start::steps(self.metadata, server));
+            .extend(root_key::step(self.metadata, server));
+        self.configure_new(machine, server.role);
     }
 
     /// Returns whether the machine has disks of revoked servers.
@@ -197,10 +189,10 @@ pub(crate) fn fetch_operator(
     }
 }
 
-/// The options of `init` and `join` for the addresses of a server.
+/// The options of `init` and `join` for the addresses and names of a server.
 pub(crate) fn addresses(machine: &Machine, role: ServerRole) -> Vec<String> {
     let ports = ports(role);
-    let listen = |port| SocketAddr::new(machine.listen, port).to_string();
+    let listen = |port| SocketAddr::new(machine.listen_ip(), port).to_string();
     let option = match role {
         ServerRole::Gateway => "--s3-tls",
         _ => "--listen",
@@ -211,7 +203,8 @@ pub(crate) fn addresses(machine: &Machine, role: ServerRole) -> Vec<String> {
         ("--admin", listen(ports.admin)),
         ("--health", listen(ports.health)),
     ];
-    let words = options.into_iter();
+    let names = (!machine.names.is_empty()).then(|| ("--name", machine.names.join(",")));
+    let words = options.into_iter().chain(names);
     words
         .flat_map(|(option, address)| [option.to_owned(), address])
         .collect()

@@ -9,28 +9,30 @@
 //! `leaving`            as above for all its disks, then server rm
 //! a disk of a revoked server is in a machine: disk adopt, restart
 //! another certificate  copied to the gateway, which reads it by itself
-//! other load balancers configuration, restart, one gateway after the other
+//! other `listen`, `names`, load balancers or `backup_s3`: configuration, certificate, restart, one server after the other
 //! ```
 //!
-//! What the file does not name is never touched: a lost line must not cost a server. Such servers are only reported.
+//! Each difference is a step or a refusal. What the file leaves out is never removed: a lost line must not cost a server.
 
 mod changes;
+mod configuring;
 mod joining;
 mod leaving;
+mod omissions;
 mod planner;
-mod proxies;
 
 pub(super) use joining::{addresses, fetch_operator};
 pub(super) use planner::Plan;
 
 use crate::description::metadata_setup::MetadataSetup;
-use crate::description::{ClusterDescription, ROLES};
+use crate::description::{ClusterDescription, Machine, ROLES};
 use crate::remote::Server;
 use crate::state::ClusterState;
 use crate::steps::Action;
 use crate::{classes, settings};
 use messages::admin::ServerRole;
 use planner::Planner;
+use types::NodeId;
 
 /// The steps from `state` to `wanted`. `None`: there is no cluster yet.
 pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) -> Plan {
@@ -39,7 +41,7 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
         commands: &wanted.commands,
         metadata: &wanted.metadata,
         adoptable: &state.unwrap_or(&none).adoptable,
-        proxy_lines: wanted.proxy_lines(),
+        proxy_keys: wanted.proxy_keys(),
         plan: Plan::default(),
     };
     let first = match state {
@@ -63,7 +65,11 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
                 continue;
             }
             slots_move |= match state.find(machine, role) {
-                Some(known) => planner.complete(machine, known, state),
+                Some(known) => {
+                    let moves = planner.complete(machine, known, state);
+                    planner.reconfigure((machine, role), known.node, wanted, state);
+                    moves
+                }
                 None => {
                     planner.join(machine, role);
                     role == ServerRole::Storage && !state.adoptable.contains_key(&machine.name)
@@ -81,7 +87,10 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
     if classes.iter().any(|class| !state.has_groups(*class)) {
         planner.here("the data is laid out over all disks", &["group", "create"]);
     }
-    planner.plan.notes.extend(classes::notes(wanted, state));
+    planner
+        .plan
+        .refusals
+        .extend(classes::refusals(wanted, state));
     if slots_move && classes.iter().any(|class| state.has_groups(*class)) {
         planner.here(
             "the disks get their share of the data",
@@ -92,11 +101,26 @@ pub(super) fn plan(wanted: &ClusterDescription, state: Option<&ClusterState>) ->
         if machine.leaving {
             planner.dismiss(machine, state);
         } else if let Some(server) = state.find(machine, ServerRole::Storage) {
-            planner.drain(machine, server.node, state);
+            planner.drain(
+                &with_removed_disks(machine, server.node, state),
+                server.node,
+                state,
+            );
         }
     }
-    planner.report_strangers(wanted, state);
+    planner.refuse_omissions(wanted, state);
     planner.plan
+}
+
+/// A removed disk that the file no longer lists leaves its server's configuration, as at the end of a drain.
+fn with_removed_disks(machine: &Machine, node: NodeId, state: &ClusterState) -> Machine {
+    let removed = state.removed.keys();
+    let unlisted = removed.filter(|(of, folder)| *of == node && !machine.disks.contains(folder));
+    let mut drained = machine.clone();
+    drained
+        .drain
+        .extend(unlisted.map(|(_, folder)| folder.clone()));
+    drained
 }
 
 /// The steps that give a restored cluster these servers again.
@@ -110,7 +134,7 @@ pub(super) fn rejoin(
         // A restore must work without the key service.
         metadata: &MetadataSetup::default(),
         adoptable: &state.adoptable,
-        proxy_lines: wanted.proxy_lines(),
+        proxy_keys: wanted.proxy_keys(),
         plan: Plan::default(),
     };
     planner.set_admin(wanted, state);

@@ -2,7 +2,9 @@
 
 use crate::description::metadata_setup::MetadataSetup;
 use crate::description::{CommandTemplates, Machine};
+use crate::refusal::Refusal;
 use crate::remote::Server;
+use crate::server_config::ConfigKey;
 use crate::steps::{Action, Input, Step};
 use messages::admin::ServerRole;
 use std::collections::BTreeMap;
@@ -14,6 +16,12 @@ use types::{DiskId, NodeId};
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
     pub(crate) notes: Vec<String>,
+    /// The differences that no step ends. With any of them, no step is done.
+    pub(crate) refusals: Vec<Refusal>,
+    /// Whether some servers can be compared with the file only after these steps.
+    pub(crate) is_partial: bool,
+    /// Whether a machine could not be asked. A note names it.
+    pub(crate) is_uncertain: bool,
     pub(crate) shared_devices: Vec<String>,
     /// Whether a metadata server leaves, so that the ring key is replaced.
     pub(crate) replaces_ring_key: bool,
@@ -23,12 +31,23 @@ pub(super) struct Planner<'a> {
     pub(super) commands: &'a CommandTemplates,
     pub(super) metadata: &'a MetadataSetup,
     pub(super) adoptable: &'a BTreeMap<String, Vec<DiskId>>,
-    /// What the configuration of a gateway must say about proxies. `None`: the file leaves that as it is.
-    pub(super) proxy_lines: Option<Vec<String>>,
+    /// What the configuration of a gateway must say about proxies. Empty: the file leaves that as it is.
+    pub(super) proxy_keys: Vec<ConfigKey>,
     pub(super) plan: Plan,
 }
 
-impl Planner<'_> {
+impl<'a> Planner<'a> {
+    pub(super) fn server<'m>(&self, machine: &'m Machine, role: ServerRole) -> Server<'m>
+    where
+        'a: 'm,
+    {
+        Server {
+            commands: self.commands,
+            machine,
+            role,
+        }
+    }
+
     pub(super) fn step(&mut self, about: impl Into<String>, action: Action) {
         let about = about.into();
         self.plan.steps.push(Step { about, action });
@@ -68,11 +87,7 @@ impl Planner<'_> {
         template: &str,
         (machine, role): (&Machine, ServerRole),
     ) {
-        let server = Server {
-            commands: self.commands,
-            machine,
-            role,
-        };
+        let server = self.server(machine, role);
         self.plan
             .steps
             .push(server.step(what, server.fill(template), Input::Nothing));

@@ -1,5 +1,6 @@
 use super::*;
 use crate::description::Machine;
+use crate::inspection::{Inspection, ServerFiles};
 use crate::state::{KnownDisk, KnownServer};
 use crate::steps::Action;
 use std::collections::BTreeSet;
@@ -54,6 +55,25 @@ fn commands(plan: &Plan) -> Vec<String> {
         other => format!("{other:?}").split(' ').next().unwrap().to_owned(),
     });
     steps.collect()
+}
+
+fn refusals(plan: &Plan) -> String {
+    String::from_iter(plan.refusals.iter().map(ToString::to_string))
+}
+
+/// `present`, with what the machine of the gateway has.
+fn with_gateway(found: Inspection) -> ClusterState {
+    ClusterState {
+        inspections: [(NodeId::new(3), found)].into(),
+        ..present()
+    }
+}
+
+fn gateway_files(config: &str) -> ServerFiles {
+    let mut files = ServerFiles::default();
+    files.config.keys = config.parse().unwrap();
+    files.names.insert("one".to_owned());
+    files
 }
 
 /// A new cluster is made in the order that works by hand. Once it is there, nothing is left to do.
@@ -198,10 +218,13 @@ fn spinning_disks_are_admitted_and_laid_out() {
         .extend([disk(3, "/srv/s0", 9, false), disk(4, "/srv/s1", 9, false)]);
     let as_flash = plan(&mixed, Some(&state));
     assert!(as_flash.steps.is_empty(), "{as_flash:?}");
-    assert!(as_flash.notes[0].contains("/srv/s0 (disk3) was admitted as flash"));
+    assert!(refusals(&as_flash).contains("/srv/s0 (disk3) was admitted as flash"));
     state.spinning = [3, 4].map(DiskId::new).into();
     let done = plan(&mixed, Some(&state));
-    assert!(done.steps.is_empty() && done.notes.is_empty(), "{done:?}");
+    assert!(
+        done.steps.is_empty() && done.refusals.is_empty(),
+        "{done:?}"
+    );
 }
 
 /// A reader is added as one, never makes the cluster, and leaves like other members.
@@ -223,10 +246,13 @@ fn readers_come_and_go() {
     });
     state.members.insert(node);
     let votes = plan(&wanted(reader), Some(&state));
-    assert!(votes.steps.is_empty() && votes.notes[0].contains("is no reader"));
+    assert!(votes.steps.is_empty() && refusals(&votes).contains("is no reader"));
     state.readers.insert(node);
     let done = plan(&wanted(reader), Some(&state));
-    assert!(done.steps.is_empty() && done.notes.is_empty(), "{done:?}");
+    assert!(
+        done.steps.is_empty() && done.refusals.is_empty(),
+        "{done:?}"
+    );
     let leaving = wanted(&format!("{reader}leaving = true\n"));
     let steps = commands(&plan(&leaving, Some(&state)));
     assert_eq!(steps[..3], ["MayStop", "metadata remove 9", "server rm 9"]);
@@ -241,21 +267,70 @@ fn a_learner_gets_its_vote() {
     assert_eq!(steps, ["metadata add 1"]);
 }
 
-/// A server that the file does not name stays, and is reported.
+/// A server that the file does not name is a refusal. One that no table can describe is only reported.
 #[test]
 fn a_lost_line_costs_no_server() {
+    for (address, is_refused) in [("old:9100", true), ("old:7000", false)] {
+        let mut state = present();
+        state.servers.push(KnownServer {
+            node: NodeId::new(9),
+            role: ServerRole::Storage,
+            address: Some(address.to_owned()),
+            rack: None,
+        });
+        let plan = plan(&wanted(""), Some(&state));
+        assert!(plan.steps.is_empty(), "{plan:?}");
+        assert_eq!(refusals(&plan).ends_with("server rm 9"), is_refused);
+        assert_eq!(plan.notes.concat().contains("stays as it is"), !is_refused);
+    }
+}
+
+/// A drain that the file does not name is neither ended nor passed over.
+#[test]
+fn an_unnamed_drain_is_a_refusal() {
     let mut state = present();
-    state.servers.push(KnownServer {
-        node: NodeId::new(9),
-        role: ServerRole::Storage,
-        address: Some("old:9100".to_owned()),
-        rack: None,
-    });
-    let plan = plan(&wanted(""), Some(&state));
-    assert!(plan.steps.is_empty(), "{plan:?}");
+    state.disks[1].draining = true;
+    assert!(refusals(&plan(&wanted(""), Some(&state))).ends_with("disk drain 2 --cancel"));
     assert_eq!(
-        plan.notes,
-        ["server9, a storage server at old:9100, is not in the file, and stays as it is"]
+        refusals(&plan(&wanted("drain = ['/srv/b']"), Some(&state))),
+        ""
+    );
+}
+
+/// A disk that was removed by hand, and then from the file, leaves the configuration.
+#[test]
+fn a_removed_disk_that_the_file_omits_is_closed() {
+    let mut state = present();
+    state
+        .removed
+        .insert((NodeId::new(2), "/srv/c".to_owned()), 0);
+    let steps = commands(&plan(&wanted(""), Some(&state)));
+    assert!(
+        steps[1].contains(r#"disks = ["/srv/a", "/srv/b"]"#),
+        "{steps:#?}"
+    );
+}
+
+/// A machine that cannot be asked does not pass for one that is as the file says.
+#[test]
+fn an_unasked_machine_is_not_as_the_file_says() {
+    let state = with_gateway(Inspection::Unknown("it is down".to_owned()));
+    let plan = plan(&wanted(""), Some(&state));
+    assert!(plan.is_uncertain && plan.notes[0].contains("not compared"));
+}
+
+/// A server whose change was interrupted restarts, although its files are right.
+#[test]
+fn an_interrupted_change_is_finished() {
+    let mut files = gateway_files("");
+    files.config.is_unapplied = true;
+    let steps = commands(&plan(
+        &wanted(""),
+        Some(&with_gateway(Inspection::Found(files))),
+    ));
+    assert!(
+        steps[2].ends_with("restart strongroom-gateway"),
+        "{steps:#?}"
     );
 }
 
@@ -272,9 +347,10 @@ fn gateways_trust_the_load_balancer() {
         "{made:#?}"
     );
 
-    let mut state = present();
+    let trusting = gateway_files(&format!("{setting}\nproxy_mode = 'proxy-protocol'"));
+    let state = with_gateway(Inspection::Found(trusting));
     assert!(plan(&behind, Some(&state)).steps.is_empty());
-    state.other_proxies.insert("one".to_owned());
+    let state = with_gateway(Inspection::Found(gateway_files("trusted_proxies = []")));
     assert!(plan(&wanted(""), Some(&state)).steps.is_empty());
     let changed = commands(&plan(&behind, Some(&state)));
     let expected = [

@@ -1,10 +1,10 @@
 //! The service on a machine: its command lines, and what the machine has of it.
 
-use super::FILES;
+use super::{ENVIRONMENT, FILES};
 use crate::description::replication::Replication;
 use crate::description::{ClusterDescription, CommandTemplates, Machine, fill_named};
 use crate::perform::run_there;
-use crate::remote::AT_ONCE;
+use crate::remote::{AT_ONCE, Server};
 use crate::steps::quoted;
 use anyhow::{Context, Result};
 use std::collections::BTreeMap;
@@ -49,6 +49,26 @@ pub(super) fn on_every_machine<'a>(
         replication,
     };
     wanted.machines.iter().map(service).collect()
+}
+
+/// The sites for which the machine of this server has the options of a service.
+pub(super) fn installed_sites(server: Server<'_>) -> Result<Vec<String>> {
+    let Machine { host, name, .. } = server.machine;
+    let Some((before, after)) = server.commands.data.split_once("{role}") else {
+        return Ok(Vec::new());
+    };
+    let [before, after] = [
+        format!("{before}replication@"),
+        format!("{after}/{ENVIRONMENT}"),
+    ]
+    .map(|part| fill_named(&part, host, name, ""));
+    let script = r#"for file in "$1"*"$2"; do test ! -e "$file" || printf '%s\n' "$file"; done"#;
+    let printed = server.as_user(&["sh", "-c", script, "sh", &before, &after])?;
+    let printed = String::from_utf8_lossy(&printed);
+    let sites = printed
+        .lines()
+        .filter_map(|file| file.strip_prefix(&before)?.strip_suffix(&after));
+    Ok(sites.map(str::to_owned).collect())
 }
 
 /// Asks several machines at once. `None`: that machine cannot be asked.

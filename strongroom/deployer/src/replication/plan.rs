@@ -3,17 +3,20 @@
 //! A change is stop, write, start. So a service never has half of a change, and a run that was interrupted leaves a
 //! stopped service, which the next plan starts.
 
-use super::machine::{Installation, Service, look_at_all, on_every_machine};
+use super::machine::{Installation, Service, installed_sites, look_at_all, on_every_machine};
 use super::{CA, CREDENTIALS, ENVIRONMENT, FILES, TARGET_CA};
 use crate::access_keys;
 use crate::description::ClusterDescription;
 use crate::description::replication::{Replication, Trust};
 use crate::plan::Plan;
+use crate::refusal::Refusal;
+use crate::remote::{Server, on_each};
 use crate::steps::{Action, Input, Step, quoted};
 use anyhow::{Context, Result};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use messages::Sites;
+use messages::admin::ServerRole;
 use sha2::{Digest, Sha256};
 use std::path::Path;
 
@@ -33,6 +36,9 @@ pub(crate) fn add_steps(
     wanted: &ClusterDescription,
     target: &Cluster,
 ) -> Result<()> {
+    if target.file().exists() {
+        refuse_unnamed(plan, wanted)?;
+    }
     for replication in &wanted.replications {
         let (site, missing) = (&replication.site, replication.note_on_missing_files());
         if !target.file().exists() {
@@ -52,6 +58,39 @@ pub(crate) fn add_steps(
         }
         let services = on_every_machine(wanted, replication);
         add_steps_of(plan, &services, &look_at_all(&services), &files);
+    }
+    Ok(())
+}
+
+/// Refuses the services that machines have, and for which the file has no table. They would go on sending data.
+fn refuse_unnamed(plan: &mut Plan, wanted: &ClusterDescription) -> Result<()> {
+    let staying = wanted.machines.iter().filter(|it| !it.leaving);
+    let machines = Vec::from_iter(staying.map(|machine| {
+        Server {
+            commands: &wanted.commands,
+            machine,
+            role: machine
+                .roles
+                .first()
+                .copied()
+                .unwrap_or(ServerRole::Gateway),
+        }
+    }));
+    for (name, sites) in on_each(&machines, |it| Ok((&it.machine.name, installed_sites(it))))? {
+        let Ok(mut sites) = sites else {
+            plan.is_uncertain = true;
+            let note = format!("{name} cannot be asked which replications it has");
+            plan.notes.push(note);
+            continue;
+        };
+        sites.retain(|site| wanted.replications.iter().all(|it| it.site != *site));
+        plan.refusals.extend(sites.iter().map(|site| {
+            Refusal::new(
+                format!("{name} has a replication to {site}, and the file has no table for it"),
+                format!("Add [replication.{site}], with only leaving = true if it is to stop"),
+                Vec::new(),
+            )
+        }));
     }
     Ok(())
 }
