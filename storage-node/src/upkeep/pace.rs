@@ -8,7 +8,7 @@ use super::{POLL_INTERVAL, UpkeepWorker, serves};
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::ShardStore;
 use messages::healing::{DiskProgress, RepairPace, SoleCopy};
-use messages::shard_store::DiskReport;
+use messages::shard_store::{DiskReport, share_free_space};
 use messages::upkeep::MAX_TASKS;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -59,7 +59,8 @@ pub(super) struct ProgressReports;
 
 impl Job<UpkeepWorker> for ProgressReports {
     async fn step(&mut self, worker: &Arc<UpkeepWorker>, turn: &Turn) -> Result<Outcome, Failure> {
-        let reports = worker.node.report().await;
+        let mut reports = worker.node.report().await;
+        share_free_space(&mut reports);
         let serving = reports.iter().filter(|report| serves(report));
         let disks: Vec<_> = serving.map(|disk| worker.pacer.progress(disk)).collect();
         for some in disks.chunks(MAX_TASKS as usize) {
