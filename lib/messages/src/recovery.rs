@@ -12,9 +12,13 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use types::codec::is_default;
-use types::id::{BucketId, NodeId};
+use types::id::{BucketId, DiskId, NodeId};
 use types::name::ObjectKey;
 use types::sha256::LengthPrefixedHasher;
+use types::size::ByteCount;
+
+/// While any disk is fuller than this, the shards that are held for a backup are released.
+pub const MAX_HOLD_FILL_PERCENT: u8 = 80;
 
 /// Names a recovery key: 16 hexadecimal digits of a digest of its public half.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -188,6 +192,39 @@ pub struct RecoveryStatus {
     /// The first copies that wait for an operator since the label of their source was raised.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub open_copies: Vec<OpenCopies>,
+    /// `None` below feature level 12, and without scheduled backups.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub backup_hold: Option<BackupHold>,
+}
+
+/// Deleted data that stays on the disks, so that a restore from the newest scheduled backup brings it back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupHold {
+    /// With parity.
+    pub bytes: ByteCount,
+    /// `None` until the next scheduled backup is complete.
+    pub backup: Option<HeldFor>,
+    /// The backups of earlier leaders that still hold, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<HeldFor>,
+}
+
+/// The scheduled backup for which deleted data is held.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldFor {
+    pub name: String,
+    /// The metadata server that has written it.
+    pub server: NodeId,
+    /// Present if some of the data that it names is gone.
+    pub released_early: Option<EarlyRelease>,
+}
+
+/// Held shards were released because a disk was fuller than [`MAX_HOLD_FILL_PERCENT`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlyRelease {
+    pub disk: DiskId,
+    /// The last time that this happened.
+    pub at: WallTime,
 }
 
 /// A bucket has copies of another one, and a label that does not cover that one's.

@@ -21,8 +21,8 @@
 //! | [`Fleet`] | disks, groups, repair tasks, moves, healing | |
 //! | [`Transfers`] | other sites | objects |
 //! | [`Recoder`] | recoding and storage classes | fleet |
-//! | [`Reclaimer`] | sweeps and lifecycle rules | recoder, recovery |
-//! | [`Destructions`] | destruction and erasure | keys, objects, transfers, audit |
+//! | [`Reclaimer`] | sweeps and lifecycle rules | fleet, recoder, recovery |
+//! | [`Destructions`] | destruction and erasure | keys, objects, recovery, transfers, audit |
 //! | [`Health`] | `status`, the checkup, the watch for events | fleet, recoder, recovery, transfers |
 //!
 //! [`MetadataServer`] puts them together. Above it, `local_member` adds the Raft node, which `certificates`, [`Backups`] and

@@ -52,8 +52,9 @@ impl MetadataServer {
         let fleet = Fleet::start(&core);
         let transfers = Transfers::start(&core, &objects);
         let recoder = Recoder::start(&core, &fleet);
-        let reclaimer = Reclaimer::start(&core, &recovery, &recoder);
-        let destructions = Destructions::start(&core, &audit, &keys, &objects, &transfers);
+        let reclaimer = Reclaimer::start(&core, &recovery, &fleet, &recoder);
+        let destructions =
+            Destructions::start(&core, &audit, &keys, &objects, &recovery, &transfers);
         let usage = Usage::new(&core);
         let health = Health::new(&core, &audit, &recovery, &fleet, &transfers, &recoder);
         Arc::new(Self {

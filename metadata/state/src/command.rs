@@ -9,6 +9,7 @@
 //! Golden files hold one of each.
 
 mod arguments;
+mod backup_hold;
 mod cluster;
 mod directories;
 mod disk_classes;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::tables::{LabelWord, SealedTags};
 pub use arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
+pub use backup_hold::HoldCommand;
 pub use cluster::{
     ApprovalCommand, BeginMove, CertificateCommand, CertificateEvidence, ClusterCommand,
     DeleteTarget, DestructionCommand, EndMove, ListCommand, MemberSwap, NamedKeyCommand,

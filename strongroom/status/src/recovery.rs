@@ -1,8 +1,12 @@
 //! Whether the metadata could be restored, in words. The status, `deploy` and the console all say the same.
 
 use host::date::{date, exact_date};
+use host::size::size;
 use messages::disk_copy::{CURRENT_WITHIN_MS, DiskCopyStatus};
-use messages::recovery::{KeptKeys, KeyFilesState, OpenCopies, RecoveryStatus};
+use messages::recovery::{
+    BackupHold, EarlyRelease, KeptKeys, KeyFilesState, MAX_HOLD_FILL_PERCENT, OpenCopies,
+    RecoveryStatus,
+};
 use serde::Serialize;
 use std::fmt;
 
@@ -203,6 +207,24 @@ fn disk_copy_text(copy: &DiskCopyStatus, status: &RecoveryStatus) -> String {
     )
 }
 
+fn hold_text(hold: &BackupHold) -> String {
+    if hold.backup.is_none() {
+        return "no deleted data, until the next scheduled backup".to_owned();
+    }
+    let backups = || hold.backup.iter().chain(hold.earlier.iter().rev());
+    let names = Vec::from_iter(backups().map(|it| format!("{} on {}", it.name, it.server)));
+    let bytes = size(hold.bytes.get());
+    let held = format!("{bytes} of deleted data, for {}", names.join(" and "));
+    let Some(EarlyRelease { disk, at }) = backups().find_map(|it| it.released_early) else {
+        return held;
+    };
+    format!(
+        "{held}; shards were released early, last at {}, because {disk} was more than {MAX_HOLD_FILL_PERCENT} % full: \
+         a restore no longer brings back all deleted objects",
+        date(at)
+    )
+}
+
 /// The warning about key files that open no new backup, if there is a reason for it.
 pub fn outdated_key_files(status: &RecoveryStatus) -> Option<RecoveryWarning> {
     (status.keys.key_files == KeyFilesState::Outdated).then(|| {
@@ -260,6 +282,8 @@ pub fn lines(status: &RecoveryStatus) -> Vec<String> {
         .iter()
         .map(|copy| disk_copy_text(copy, status));
     lines.extend(on_disks.map(|text| format!("on disks {text}")));
+    let held = status.backup_hold.iter().map(hold_text);
+    lines.extend(held.map(|text| format!("held     {text}")));
     lines.extend(
         warnings(status)
             .iter()
@@ -272,6 +296,19 @@ pub fn lines(status: &RecoveryStatus) -> Vec<String> {
 mod tests {
     use super::*;
     use serde_json::{from_value, json};
+
+    #[test]
+    fn an_early_release_is_named_with_its_disk() {
+        let text = |early| {
+            let backup =
+                json!({ "name": "scheduled-monday", "server": 2, "released_early": early });
+            hold_text(&from_value(json!({ "bytes": 0, "backup": backup })).unwrap())
+        };
+        assert!(text(json!(null)).ends_with("of deleted data, for scheduled-monday on server2"));
+        let early = text(json!({ "disk": 4, "at": 0 }));
+        assert!(early.contains("released early"), "{early}");
+        assert!(early.contains("disk4 was more than 80 % full"), "{early}");
+    }
 
     #[test]
     fn a_near_limit_is_a_warning() {

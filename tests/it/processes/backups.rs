@@ -8,6 +8,7 @@ use aws_sdk_s3::Client;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use strongroom_tests::{Joined, place, wait_until};
@@ -115,4 +116,93 @@ async fn backups_are_made_by_schedule() {
     let rehearsed = rehearse.envs(variables).output().unwrap();
     assert!(rehearsed.status.success(), "{rehearsed:?}");
     until_kept_for(&cluster, |backup| backup["server"].is_null());
+}
+
+/// What a command prints as JSON. Null while no leader answers.
+fn answer(cluster: &Joined, arguments: &[&str]) -> Value {
+    let output = cluster.attempt(&[arguments, &["--json"]].concat()).unwrap();
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+/// Gives all metadata servers one folder of backups, a quick schedule, and a reclaim delay of a second.
+fn hurry(cluster: &mut Joined, backups: &Path) {
+    let second = cluster.operator_made_in(&cluster.folder("metadata-0"));
+    let set = ["settings", "set", "reclaim_after_seconds", "1"];
+    cluster.command(&set).unwrap();
+    let second = second.unwrap();
+    let again = [&set[..], &["--cluster", &second]].concat();
+    cluster.offline(&again).unwrap();
+    for (_, server) in &mut cluster.metadata {
+        server.set("STRONGROOM_TEST_BACKUPS", "1");
+        server.set("STRONGROOM_BACKUPS", backups.to_str().unwrap());
+        server.stop().unwrap();
+        server.start().unwrap();
+    }
+}
+
+/// A restore from the newest scheduled backup brings back deleted and replaced objects after the reclaim delay, also if
+/// the leader has changed since the backup. An object from after the backup is not held.
+/// Method: a new recovery key makes a scheduled backup due.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_scheduled_backup_undoes_deletions_after_the_reclaim_delay() {
+    let mut cluster = Joined::start("joined-held", 3, 2, 1).unwrap();
+    let client = client_of(&cluster, &cluster.gateway);
+    make_bucket(&client, BUCKET).await;
+    let put = async |key: &str, length: u64| {
+        let put = support::put(&client, BUCKET, key, content(length)).await;
+        put.unwrap();
+    };
+    let objects = [("deleted", MIB), ("replaced", 2 * MIB)];
+    for (key, length) in objects {
+        put(key, length).await;
+    }
+    let (backups, key) = (cluster.folder("backups"), cluster.folder("new.key"));
+    let key = key.to_str().unwrap();
+    let name = tokio::task::block_in_place(|| {
+        hurry(&mut cluster, &backups);
+        wait_until("a server leads", SOON, || cluster.leader().is_ok());
+        let made = answer(&cluster, &["recovery", "new-key", "--out", key]);
+        assert!(made["recovery_key"].is_string(), "{made}");
+        let mut name = Value::Null;
+        wait_until("a backup for the new key holds", SOON, || {
+            let status = answer(&cluster, &["recovery", "status"]);
+            let newest = &status["backups"]["newest"];
+            name = status["backup_hold"]["backup"]["name"].clone();
+            newest["recovery_key"] == made["recovery_key"] && newest["name"] == name
+        });
+        let (other, _) = cluster.metadata[(cluster.leader().unwrap() + 1) % 3];
+        let transfer = ["metadata", "transfer", &other.to_string()];
+        cluster.command(&transfer).unwrap();
+        name.as_str().unwrap().to_owned()
+    });
+
+    put("replaced", 100_000).await;
+    for key in ["replaced", "deleted"] {
+        support::delete(&client, BUCKET, key).await.unwrap();
+    }
+    tokio::task::block_in_place(|| {
+        wait_until("all that is not held has left the disks", SOON, || {
+            let health = &answer(&cluster, &["status"])["health"];
+            let hold = &answer(&cluster, &["recovery", "status"])["backup_hold"];
+            // At 2+1.
+            hold["bytes"] == 3 * MIB * 3 / 2 && health["waiting"] == 0 && health["deletes"] == 0
+        });
+        let status = cluster.command(&["recovery", "status"]).unwrap();
+        let status = String::from_utf8_lossy(&status.stdout);
+        assert!(
+            status.contains(&format!("of deleted data, for {name} on ")),
+            "{status}"
+        );
+        let restored = cluster.restore(&backups.join(name), ["--recovery-key", key]);
+        restored.unwrap();
+        wait_until("the storage servers are back", SOON, || {
+            let disks = answer(&cluster, &["disk", "ls"]).to_string();
+            disks.matches("\"Serving\"").count() == 3
+        });
+    });
+    let client = client_of(&cluster, &cluster.gateway);
+    for (key, length) in objects {
+        let read = support::check(&client, BUCKET, key, content(length)).await;
+        read.unwrap();
+    }
 }

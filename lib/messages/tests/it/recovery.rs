@@ -6,7 +6,7 @@ use messages::destruction::DestructionStage;
 use messages::disk_copy::*;
 use messages::metadata::WallTime;
 use messages::recovery::*;
-use types::NodeId;
+use types::{ByteCount, DiskId, NodeId};
 
 pub(crate) fn key() -> RecoveryPublicKey {
     RecoveryPublicKey(vec![4; 97])
@@ -30,6 +30,7 @@ fn messages_about_recovery_stay_the_same() {
         versions_left: None,
         open_copies: Vec::new(),
         disk_copy: None,
+        backup_hold: None,
         keys: KeptKeys {
             recovery_key,
             key_files: KeyFilesState::NotNeeded,
@@ -53,6 +54,24 @@ fn messages_about_recovery_stay_the_same() {
         },
     };
     golden("recovery-status", &status);
+    let backup = Some(HeldFor {
+        name: "scheduled-monday".into(),
+        server: NodeId::new(2),
+        released_early: Some(EarlyRelease {
+            disk: DiskId::new(4),
+            at: WallTime(3000),
+        }),
+    });
+    let bytes = ByteCount::new(5 << 20);
+    let earlier = Vec::from_iter(backup.clone());
+    golden(
+        "backup-hold",
+        &BackupHold {
+            bytes,
+            backup,
+            earlier,
+        },
+    );
     let others = [
         KeyFilesState::Unconfirmed,
         KeyFilesState::Current,

@@ -21,6 +21,7 @@ use messages::metadata::MetadataError;
 use messages::recoding::{BackupSpan, KeptBackup};
 use messages::recovery::{BackupCopyStatus, RecoveryStatus, ServerBackups};
 use metadata_raft::{BackupAttachments, BackupDescription, BackupError, ClusterHistory, RaftNode};
+use metadata_state::command::HoldCommand;
 use metadata_state::store::Store;
 use metadata_state::tables::{DELETION_HOLD, RECOVERY, REVISION, RING_KEY, RingRow};
 use parking_lot::Mutex;
@@ -293,10 +294,10 @@ async fn write(
     config: Arc<RegistrarConfig>,
     name: String,
 ) -> Result<BackupInfo, String> {
-    let written = loop {
-        if let Some(written) = write_folder(&backups, &config, &name).await.transpose() {
-            break written;
-        }
+    let written = if name.starts_with(SCHEDULED_BACKUP) {
+        write_holding(&backups, &config, &name).await
+    } else {
+        write_under_last_ring(&backups, &config, &name).await
     };
     let backups = backups.upgrade().ok_or("the server stops")?;
     backups
@@ -315,6 +316,50 @@ async fn write(
         entry: about.entry,
         ring: (about.ring > 1).then_some(about.ring),
     })
+}
+
+/// Writes a backup for which the cluster holds the shards of data that is deleted later. The hold begins before the
+/// snapshot, because writing may take longer than the reclaim delay.
+async fn write_holding(
+    backups: &Weak<Backups>,
+    config: &RegistrarConfig,
+    name: &str,
+) -> Result<BackupDescription, String> {
+    let (recovery, server) = {
+        let member = &backups.upgrade().ok_or("the server stops")?.member;
+        (Arc::clone(&member.server.recovery), member.node.id())
+    };
+    let unrecorded = |error: MetadataError| format!("recording it in the log: {error}");
+    let begin = HoldCommand::Begin {
+        name: name.to_owned(),
+        server,
+    };
+    recovery.change_hold(begin).await.map_err(unrecorded)?;
+    let written = write_under_last_ring(backups, config, name).await;
+    let name = name.to_owned();
+    let end = match &written {
+        Ok(about) => HoldCommand::Complete {
+            name,
+            ring: about.ring,
+            recovery_key: about.recovery_key,
+        },
+        Err(_) => HoldCommand::Abandon { name },
+    };
+    // If this fails, the backup stays unfinished in the rows, and the next leader writes another one.
+    let recorded = recovery.change_hold(end).await.map_err(unrecorded);
+    written.and_then(|about| recorded.map(|()| about))
+}
+
+async fn write_under_last_ring(
+    backups: &Weak<Backups>,
+    config: &RegistrarConfig,
+    name: &str,
+) -> Result<BackupDescription, String> {
+    loop {
+        if let Some(about) = write_folder(backups, config, name).await? {
+            return Ok(about);
+        }
+    }
 }
 
 /// `None` if the ring key was replaced meanwhile, and nothing was written under the old one.

@@ -20,6 +20,7 @@ pub(crate) mod targets;
 
 use crate::keys::Keys;
 use crate::objects::Objects;
+use crate::recovery::Recovery;
 use crate::transfers::Transfers;
 use jobs::Schedule;
 use metadata_audit::Audit;
@@ -38,6 +39,7 @@ pub struct Destructions {
     audit: Arc<Audit>,
     keys: Arc<Keys>,
     objects: Arc<Objects>,
+    recovery: Arc<Recovery>,
     transfers: Arc<Transfers>,
     searches: Mutex<OpenSearches>,
     unrecorded: tokio::sync::Mutex<recording::Position>,
@@ -49,6 +51,7 @@ impl Destructions {
         audit: &Arc<Audit>,
         keys: &Arc<Keys>,
         objects: &Arc<Objects>,
+        recovery: &Arc<Recovery>,
         transfers: &Arc<Transfers>,
     ) -> Arc<Self> {
         let destructions = Arc::new_cyclic(|this| Self {
@@ -57,6 +60,7 @@ impl Destructions {
             audit: Arc::clone(audit),
             keys: Arc::clone(keys),
             objects: Arc::clone(objects),
+            recovery: Arc::clone(recovery),
             transfers: Arc::clone(transfers),
             searches: Mutex::default(),
             unrecorded: tokio::sync::Mutex::default(),

@@ -6,7 +6,7 @@
 //! ```text
 //! delete    after the waiting time: what the operators have named, if anything (`targets.rs`)
 //! sweep     removed data set versions lose what they kept, whatever the reclaim delay is (`reclaim/sweep.rs`)
-//! begin     a new ring key becomes due (`ring_keys/mod.rs`)
+//! begin     backups stop holding deleted shards; a new ring key becomes due (`ring_keys/mod.rs`)
 //! replace   each bucket that has lost something gets a new key under it; other keys and rows of users are sealed again
 //! confirm   if there is a recovery key, operators confirm a new one: the present one opens the old ring keys
 //! back up   since no earlier backup opens any more (`ring_keys/destruction.rs`, like the rest)
@@ -26,7 +26,7 @@ use metadata_core::peer_calls::RingKeyRemoval;
 use metadata_core::rows::versions;
 use metadata_core::{Core, DELETIONS_HELD};
 use metadata_state::command::{
-    ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep, ListCommand,
+    ClusterCommand, Command, DeleteTarget, DestructionCommand, EraseStep, HoldCommand, ListCommand,
 };
 use metadata_state::queries::datasets::{find_dataset, keeps_any};
 use metadata_state::queries::erasure::queue::{stale_names, stale_rows};
@@ -238,6 +238,7 @@ impl Destructions {
         self.core
             .propose(Command::DeleteTarget(DeleteTarget { number }))
             .await?;
+        self.recovery.change_hold(HoldCommand::Destroy).await?;
         let begin = DestructionCommand::Begin { number };
         self.propose_destruction(begin).await?;
         tracing::warn!(number, "what was deleted until now is being destroyed");

@@ -56,6 +56,16 @@ impl Fleet {
         }
         Ok(*space.id.get_or_insert_with(|| self.core.log.wall_now().0))
     }
+
+    /// A disk whose recent report says that it is more than so many percent full.
+    pub(crate) fn disk_fuller_than(&self, percent: u8) -> Option<DiskId> {
+        let reports = self.disk_reports.lock();
+        let full = reports.space.all().find(|report| {
+            let (used, free) = (u128::from(report.used.get()), u128::from(report.free.get()));
+            used * 100 > (used + free) * u128::from(percent)
+        });
+        full.map(|report| report.disk)
+    }
 }
 
 impl DiskSpace {

@@ -3,6 +3,7 @@
 pub(crate) mod lifecycle;
 pub(crate) mod sweep;
 
+use crate::fleet::Fleet;
 use crate::recoder::Recoder;
 use crate::recovery::Recovery;
 use jobs::Schedule;
@@ -16,6 +17,7 @@ use sweep::Sweep;
 pub struct Reclaimer {
     core: Arc<Core>,
     recovery: Arc<Recovery>,
+    fleet: Arc<Fleet>,
     recoder: Arc<Recoder>,
 }
 
@@ -23,11 +25,13 @@ impl Reclaimer {
     pub(crate) fn start(
         core: &Arc<Core>,
         recovery: &Arc<Recovery>,
+        fleet: &Arc<Fleet>,
         recoder: &Arc<Recoder>,
     ) -> Arc<Self> {
         let reclaimer = Arc::new(Self {
             core: Arc::clone(core),
             recovery: Arc::clone(recovery),
+            fleet: Arc::clone(fleet),
             recoder: Arc::clone(recoder),
         });
         let schedule = Schedule::every(Duration::from_secs(1)).bulk(Duration::from_millis(750));

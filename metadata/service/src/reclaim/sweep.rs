@@ -4,10 +4,12 @@
 //! over. The rest waits for the next round. If a command fails, the effects of earlier ones stay.
 
 use super::Reclaimer;
+use crate::recovery::backup_hold;
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
 use messages::destruction::DestructionTarget;
 use messages::metadata::MetadataError;
+use messages::recovery::MAX_HOLD_FILL_PERCENT;
 use metadata_core::DELETIONS_HELD;
 use metadata_raft::time::millis;
 use metadata_state::apply::{BLOBS_PER_COMMAND, MAX_ROWS_PER_COUNT, forgettable_runs};
@@ -70,6 +72,7 @@ impl Job<Reclaimer> for Sweep {
         loop {
             let settings = Arc::clone(&reclaimer.core.settings);
             let copy = Arc::clone(reclaimer.recovery.copy_progress());
+            let full_disk = reclaimer.fleet.disk_fuller_than(MAX_HOLD_FILL_PERCENT);
             let mut next = self.next_dropped;
             let due = reclaimer.core.read(move |store| {
                 let delays = RetentionDelays {
@@ -78,7 +81,9 @@ impl Job<Reclaimer> for Sweep {
                     wraps_ms,
                     copied_ms: copy.deletions_copied_ms(store, &settings)?,
                 };
-                let due = due_commands(store, delays, &mut next)?;
+                let mut due = due_commands(store, delays, &mut next)?;
+                let release = backup_hold::due_command(store, &settings, full_disk)?;
+                due.extend(release.map(NamespaceCommand::Hold));
                 Ok((due, obstacle(store, delays)?, next))
             });
             let (due, obstacle, next) = due.await?;

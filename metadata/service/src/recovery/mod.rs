@@ -1,6 +1,7 @@
-//! What a restore needs: the folder of backups, the keys that go into them, and the copy on the data disks.
+//! What a restore needs: the folder of backups, the keys that go into them, the shards that they name, and the copy on the data disks.
 
 pub(crate) mod backup_folder;
+pub(crate) mod backup_hold;
 pub(crate) mod config;
 pub mod disk_copy;
 
@@ -96,6 +97,7 @@ impl Recovery {
                 versions_left: versions.lock().recent(store)?,
                 open_copies: open_copies(store)?,
                 disk_copy: Some(copy.status(store, &settings)?),
+                backup_hold: backup_hold::status(store, &settings)?,
                 keys,
                 backups,
                 deletions_held: DELETION_HOLD.contains(store, &())?,

@@ -6,6 +6,7 @@
 
 mod approvals;
 mod audit_trails;
+mod backup_hold;
 mod closings;
 mod cluster_settings;
 mod datasets;
@@ -561,6 +562,7 @@ fn commands_are_readable_for_ever() {
     let later = later.chain(object_lock::commands());
     let later = later.chain(datasets::commands());
     let later = later.chain(recoding::commands());
+    let later = later.chain(backup_hold::commands());
     for (name, command) in later.chain(versions::commands()) {
         check(name, Command::Namespace(command));
     }
@@ -970,6 +972,7 @@ fn rows_are_readable_for_ever() {
             generation: 1,
             place,
             condemned: None,
+            born: 0,
         };
         g.check_row(name, &BLOBS, &blob, &row);
     }
@@ -1026,6 +1029,7 @@ fn rows_are_readable_for_ever() {
     shares::rows(&mut golden);
     healing::rows(&mut golden);
     recoding::rows(&mut golden);
+    backup_hold::rows(&mut golden);
     events::rows(&mut golden);
     directories::rows(&mut golden);
     audit_trails::rows(&mut golden);

@@ -5,6 +5,7 @@ mod apply;
 mod approvals;
 mod audit_search;
 mod audit_trails;
+mod backup_hold;
 mod batches;
 mod bootstrap;
 mod bucket_keys;

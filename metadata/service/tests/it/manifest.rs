@@ -96,6 +96,7 @@ impl<'m> Trial<'m> {
                     generation: 1,
                     place: BlobRowLocation::Inline,
                     condemned: None,
+                    born: 0,
                 };
                 BLOBS.put(&mut txn, &piece.blob, &blob);
                 let sealed = Bytes::from(vec![0; 100 + SEAL_OVERHEAD]);

@@ -183,6 +183,7 @@ fn dispatch(txn: &mut Txn<'_>, wall: WallTime, command: &NamespaceCommand) -> Ap
             })
         }
         NamespaceCommand::Condemn { died_before_ms } => reclaim::condemn(txn, *died_before_ms),
+        NamespaceCommand::Hold(command) => reclaim::backup_hold::apply(txn, wall, command),
         NamespaceCommand::Deleted { slots } => reclaim::record_deleted_shards(txn, slots),
         NamespaceCommand::Forget { died_before_ms } => reclaim::forget(txn, *died_before_ms),
         NamespaceCommand::RecordMissing { slots } => blobs::repairs::record(txn, slots),

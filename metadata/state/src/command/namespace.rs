@@ -2,8 +2,8 @@
 
 use super::SealedMirrorChange;
 use super::{
-    ClassCommand, CommitPart, CompleteUpload, CreateUpload, DeleteVersion, Expire, RecodeCommand,
-    SetObjectLock,
+    ClassCommand, CommitPart, CompleteUpload, CreateUpload, DeleteVersion, Expire, HoldCommand,
+    RecodeCommand, SetObjectLock,
 };
 use crate::command::arguments::{CommittedLocation, CopiedVersion, ExpectedVersion};
 use crate::tables::{LockRow, ResealWalkRow, SealedRow, SealedTags, SweepKind};
@@ -255,6 +255,8 @@ pub enum NamespaceCommand {
     },
     /// Gives stored blobs another profile.
     Recode(RecodeCommand),
+    /// Keeps deleted data for the newest scheduled backup.
+    Hold(HoldCommand),
     /// Chooses the class of disks for stored data.
     Class(ClassCommand),
     /// Deletes an object version whose data is lost. Needs level 9.

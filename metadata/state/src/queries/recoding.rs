@@ -5,9 +5,10 @@ use crate::queries::time::cluster_time_ms;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
 use crate::tables::{
-    BLOBS, BUCKETS, BlobRow, DATASETS, DROPPED_DATASETS, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION,
-    NamespaceIdKind, QueuedBlobRow, RECODE_FAILURES, RECODE_QUEUE, RECODE_TOTALS, RECODINGS,
-    RETIRED_BLOBS, RecodeTotalsRow, RecodingId, RecodingRow, RecodingWalk, STAGINGS,
+    BLOBS, BUCKETS, BlobRow, DATASETS, DROPPED_DATASETS, HELD_BLOBS, NAMESPACE_COUNTERS,
+    NAMESPACE_INCARNATION, NamespaceIdKind, QueuedBlobRow, RECODE_FAILURES, RECODE_QUEUE,
+    RECODE_TOTALS, RECODINGS, RETIRED_BLOBS, RecodeTotalsRow, RecodingId, RecodingRow,
+    RecodingWalk, STAGINGS,
 };
 use types::id::{BlobId, BucketId, ChunkId};
 
@@ -104,7 +105,9 @@ pub fn is_expired(rows: &impl Rows, id: BucketId, row: &RecodingRow) -> Result<b
 /// # Errors
 /// When the store is broken.
 pub fn is_kept_whole(rows: &impl Rows, id: BlobId, blob: &BlobRow) -> Result<bool, StoreError> {
-    Ok(blob.references > 0 || RETIRED_BLOBS.contains(rows, &id)?)
+    Ok(blob.references > 0
+        || RETIRED_BLOBS.contains(rows, &id)?
+        || HELD_BLOBS.contains(rows, &id)?)
 }
 
 /// The first chunk id that no lease has had yet.

@@ -16,7 +16,7 @@
 //! servers        all earlier metadata servers are out, and one new one is in
 //! recovery key   is the one that has opened the backup, if that is newer than the one in the rows
 //! healing        counts from now how long disks are away; maintenance and a pause end
-//! deletions      are held
+//! deletions      are held; the hold of scheduled backups begins again with the next one
 //! ```
 //!
 //! Numbers that only rise carry the incarnation in their highest byte from then on, as ids do.
@@ -38,11 +38,11 @@ use crate::restore::restored_access::{RestoredAccess, restore_access};
 use crate::store::StoreError;
 use crate::store::txn::Txn;
 use crate::tables::{
-    APPROVALS, CARRY_OVERS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, ClusterIdKind, DELETION_HOLD,
-    DeletionHoldRow, EXPORT_APPROVALS, GATEWAY_SESSIONS, GROUP_EPOCHS, GROUP_TABLE_VERSION, GROUPS,
-    INCARNATION, INTACT_KEYS, LEASES, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION, NODES,
-    NamespaceIdKind, NodeRow, READMISSION, RECOVERY, REPLIES, RESEAL_WALKS, REVISION,
-    SESSION_EXPIRY, SESSIONS, SITES, TOKENS, TrustRow,
+    APPROVALS, BACKUP_HOLD, CARRY_OVERS, CERTIFICATE_TRUST, CLUSTER_COUNTERS, ClusterIdKind,
+    DELETION_HOLD, DeletionHoldRow, EXPORT_APPROVALS, GATEWAY_SESSIONS, GROUP_EPOCHS,
+    GROUP_TABLE_VERSION, GROUPS, INCARNATION, INTACT_KEYS, LEASES, NAMESPACE_COUNTERS,
+    NAMESPACE_INCARNATION, NODES, NamespaceIdKind, NodeRow, READMISSION, RECOVERY, REPLIES,
+    RESEAL_WALKS, REVISION, SESSION_EXPIRY, SESSIONS, SITES, TOKENS, TrustRow,
 };
 use messages::admin::ServerRole;
 use messages::metadata::WallTime;
@@ -143,6 +143,11 @@ pub fn restore_rows(
     RESEAL_WALKS.clear(txn)?;
     // Later logs and backups have what the restore loses.
     INTACT_KEYS.clear(txn)?;
+    // What the rows hold for an earlier backup may have left the disks since.
+    if let Some(mut hold) = BACKUP_HOLD.get(txn, &())? {
+        hold.forget_backups();
+        BACKUP_HOLD.put(txn, &(), &hold);
+    }
     forget_server_certificates(txn)?;
     forget_outages(txn)?;
     if let Some(key) = since.recovery_key {

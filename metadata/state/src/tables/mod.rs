@@ -7,6 +7,7 @@
 //!
 //! Tables below 0x40 belong to the cluster half, the others to the namespace half.
 
+mod backup_hold;
 mod bucket_label;
 mod closings;
 mod cluster;
@@ -62,6 +63,7 @@ use types::name::{BucketName, ObjectKey};
 use types::placement::{Disk, Group, Slot};
 use types::profile::Profile;
 
+pub use backup_hold::{BackupHoldRow, HeldBlobRow, HoldingBackup};
 pub use bucket_label::LabelDigests;
 pub use closings::{BucketChangesRow, ChangeMarks, LockChangeRow};
 pub use cluster::{
@@ -405,6 +407,11 @@ pub const RECODE_TOTALS: Table<(), RecodeTotalsRow> = Table::new(0x7b, "recode t
 pub const RETIRED_BLOBS: Table<BlobId, RetiredBlobRow> = Table::new(0x7c, "retired blobs");
 /// The same by the blob that was recoded.
 pub const RETIRED_OF: Table<(BlobId, BlobId), ()> = Table::new(0x7d, "retired of");
+
+/// The scheduled backups for which dead blobs are held.
+pub const BACKUP_HOLD: Table<(), BackupHoldRow> = Table::new(0xa9, "backup hold");
+/// Those blobs. They have no row in [`DEAD_BLOBS`] meanwhile.
+pub const HELD_BLOBS: Table<BlobId, HeldBlobRow> = Table::new(0xaa, "held blobs");
 
 /// Data set versions that are kept on flash, or are being released.
 pub const STAGINGS: Table<BucketId, StagingRow> = Table::new(0x80, "stagings");

@@ -253,6 +253,9 @@ pub struct BlobRow {
     /// Cluster time of its death, once it is condemned. Nobody may read it any more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condemned: Option<u64>,
+    /// The revision that wrote its shards. 0 for an inline blob, and below feature level 12.
+    #[serde(default, skip_serializing_if = "types::codec::is_default")]
+    pub born: u64,
 }
 
 /// Where a blob's bytes are.
@@ -314,7 +317,7 @@ pub struct DeletionHoldRow {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadBlobRow {
-    /// The revision of its death.
+    /// The revision of its death, or an earlier one if later backups must not hold the blob.
     pub born: u64,
 }
 

@@ -4,8 +4,8 @@
 //! a backup is due, and this server leads --> write one --> remove the oldest ones
 //! ```
 //!
-//! Every server looks at its own folder, so a new leader soon has a backup, too. Backups that an operator has made count
-//! for the age, and are never removed.
+//! Every server looks at its own folder, so a new leader soon has a backup, too. Backups that an operator has made are
+//! never removed. They hold no shards, so they count for the age only below feature level 12.
 
 use super::{SCHEDULED, interval, kept_backups};
 use anyhow::{Context, Result, bail};
@@ -95,7 +95,11 @@ impl BackupSchedule {
             return Ok(Outcome::waiting("their folder is away"));
         }
         let every = Duration::from_secs(hours * 3600);
-        if !registrar.leads() || !is_due(&status, every, now()?) {
+        if !registrar.leads() {
+            return Ok(Outcome::Idle);
+        }
+        let hold_needs_backup = registrar.server().recovery.hold_needs_backup().await;
+        if hold_needs_backup != Ok(true) && !is_due(&status, every, now()?) {
             return Ok(Outcome::Idle);
         }
         write(registrar, &name_at(OffsetDateTime::now_utc())).await?;
@@ -198,6 +202,7 @@ mod tests {
                 versions_left: None,
                 open_copies: Vec::new(),
                 disk_copy: None,
+                backup_hold: None,
                 lacks_key: false,
                 waiting_destruction: None,
                 keys: KeptKeys {

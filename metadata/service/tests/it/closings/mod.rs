@@ -9,6 +9,7 @@ mod directories;
 mod erasures;
 mod locks;
 
+use crate::backup_hold::{begin, complete};
 use crate::fixture::{Machine, MemoryLog, Outage, key, profile};
 use crate::service::Gateway;
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use messages::{MetadataService, UpkeepService};
 use metadata_state::restore::restored_rows::{RecoveryNotes, restore_rows};
 use seal::RingKey;
 use strongroom_metadata::raft::RingSealer;
+use strongroom_metadata::tables::BACKUP_HOLD;
 use strongroom_metadata::txn::Row;
 use strongroom_metadata::{
     AccessList, ClosedBecause, Keyring, MetadataServer, RestoredAccess, ServerConfig,
@@ -47,6 +49,19 @@ fn open(sealed: &[u8]) -> AccessList {
 fn reasons(access: &RestoredAccess, bucket: &Bucket) -> Vec<ClosedBecause> {
     let reports = access.buckets.iter().filter(|one| one.id == bucket.id);
     reports.flat_map(|one| one.closed.clone()).collect()
+}
+
+/// A backup still has the rows of the hold before it, whose shards left the disks when it was complete.
+#[tokio::test(start_paused = true)]
+async fn a_restore_takes_over_no_hold() {
+    let mut gateway = gateway().await;
+    for command in [begin("monday"), complete("monday"), begin("tuesday")] {
+        gateway.server.recovery.change_hold(command).await.unwrap();
+    }
+    let backup = gateway.back_up();
+    gateway.restore(&backup).await;
+    let hold = BACKUP_HOLD.get(gateway.store(), &()).unwrap().unwrap();
+    assert_eq!(hold.backups().count(), 0);
 }
 
 impl Gateway {

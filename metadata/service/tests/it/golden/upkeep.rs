@@ -241,6 +241,7 @@ pub(super) fn rows(golden: &mut Samples) {
             runs: vec![run],
         },
         condemned: Some(2001),
+        born: 0,
     };
     golden.check_row("blob condemned", &BLOBS, &BLOB, &row);
 }

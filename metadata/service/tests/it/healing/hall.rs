@@ -86,6 +86,7 @@ impl Hall {
                 generation: 1,
                 place: BlobRowLocation::Inline,
                 condemned: None,
+                born: 0,
             };
             BLOBS.put(txn, &BLOB, &blob);
             for group in groups {

@@ -2,7 +2,7 @@
 
 mod cluster;
 mod rows;
-mod site;
+pub(crate) mod site;
 
 use types::Profile;
 

@@ -83,7 +83,7 @@ impl World {
     }
 
     /// An upload with parts of one chunk. Returns their numbers with their revisions, and their blobs.
-    fn upload_chunks(
+    pub(crate) fn upload_chunks(
         &mut self,
         name: &str,
         parts: u32,
@@ -404,4 +404,18 @@ fn a_recoding_needs_its_level_and_its_bucket() {
     assert!(matches!(place, CommittedLocation::Runs { .. }) && earlier.queued().is_empty());
     let refused = world().start_recoding(BucketId::new(77), goal());
     assert_eq!(refused, Reply::Refused(Refusal::NoSuchBucket));
+}
+
+/// A blob is recoded after a scheduled backup, and then deleted. The backup names its old shards, and only those stay.
+#[test]
+fn a_backup_holds_the_location_that_it_names() {
+    let mut world = world();
+    let blob = world.put_chunk("object").blob;
+    world.scheduled_backup("monday");
+    world.walk_whole(world.bucket, goal());
+    let recoded = world.recoded(blob);
+    assert_eq!(world.recode(RecodeCommand::Switch(recoded)), Reply::Done);
+    let retired = world.retired();
+    world.delete("object");
+    assert_eq!(world.held_after_delay(), [retired[0]].into());
 }

@@ -23,23 +23,23 @@ use types::manifest::ChunkRun;
 use types::shard::{ChunkDescription, ShardKey};
 use types::{DiskId, Profile, block};
 
-pub(super) const RECLAIM_AFTER: Duration = Duration::from_secs(20);
+pub(crate) const RECLAIM_AFTER: Duration = Duration::from_secs(20);
 
-pub(super) struct Site {
-    pub(super) gateway: Gateway,
-    pub(super) client: Arc<Client>,
-    pub(super) shards: Arc<FaultyShards>,
-    pub(super) disks: Vec<SimDisk>,
-    pub(super) backups: Arc<Backups>,
+pub(crate) struct Site {
+    pub(crate) gateway: Gateway,
+    pub(crate) client: Arc<Client>,
+    pub(crate) shards: Arc<FaultyShards>,
+    pub(crate) disks: Vec<SimDisk>,
+    pub(crate) backups: Arc<Backups>,
     _upkeep: Arc<UpkeepWorker>,
 }
 
 /// The backups that the leader is told of.
-pub(super) struct Backups(pub(super) Mutex<Result<Vec<KeptBackup>, String>>);
+pub(crate) struct Backups(pub(crate) Mutex<Result<Vec<KeptBackup>, String>>);
 
 /// What goes wrong with a shard.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// It can be neither read nor written.
     Away,
     /// It is read with a flipped bit, and checksums that match.
@@ -49,13 +49,13 @@ pub(super) enum Fault {
 type Faults = Box<dyn Fn(ShardKey) -> Option<Fault> + Send>;
 
 /// The storage server, as the gateway reaches it.
-pub(super) struct FaultyShards {
-    pub(super) node: Arc<Node>,
+pub(crate) struct FaultyShards {
+    pub(crate) node: Arc<Node>,
     faults: Mutex<Faults>,
 }
 
 impl Site {
-    pub(super) async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         let config = ServerConfig {
             reclaim_after: RECLAIM_AFTER,
             ..ServerConfig::new(profile())
@@ -85,7 +85,7 @@ impl Site {
     }
 
     /// Stores an object whose name is its length.
-    pub(super) async fn put(&self, length: usize) {
+    pub(crate) async fn put(&self, length: usize) {
         let upload = self
             .client
             .put(&self.gateway.bucket, key(&length.to_string()), None);
@@ -99,7 +99,7 @@ impl Site {
         stored.await.unwrap();
     }
 
-    pub(super) async fn check(&self, length: usize) -> Result<(), GetError> {
+    pub(crate) async fn check(&self, length: usize) -> Result<(), GetError> {
         let name = key(&length.to_string());
         let download = self
             .client
@@ -109,7 +109,7 @@ impl Site {
         Ok(())
     }
 
-    pub(super) fn location(&self, length: usize) -> (Profile, Vec<ChunkRun>) {
+    pub(crate) fn location(&self, length: usize) -> (Profile, Vec<ChunkRun>) {
         let store = self.gateway.store();
         let head = HEADS.get(store, &(self.gateway.bucket.id, key(&length.to_string())));
         let blob = BLOBS.get(store, &head.unwrap().unwrap().extents[0].blob);
@@ -119,11 +119,11 @@ impl Site {
         }
     }
 
-    pub(super) async fn stored_shards(&self) -> u64 {
+    pub(crate) async fn stored_shards(&self) -> u64 {
         self.shards.report().await.iter().map(|it| it.shards).sum()
     }
 
-    pub(super) async fn until(&self, holds: impl Fn(&RecodingStatus) -> bool) -> RecodingStatus {
+    pub(crate) async fn until(&self, holds: impl Fn(&RecodingStatus) -> bool) -> RecodingStatus {
         let mut status = RecodingStatus::default();
         for _ in 0..600 {
             status = self.gateway.server.recoder.recoding_status().await.unwrap();
@@ -137,7 +137,7 @@ impl Site {
 }
 
 /// No two segments are equal.
-pub(super) fn content(length: usize) -> Vec<u8> {
+pub(crate) fn content(length: usize) -> Vec<u8> {
     let mut bytes = vec![7; length];
     for (number, piece) in (length..).zip(bytes.as_chunks_mut::<4096>().0) {
         piece[..8].copy_from_slice(&number.to_be_bytes());
@@ -152,7 +152,7 @@ impl BackupCensus for Backups {
 }
 
 impl FaultyShards {
-    pub(super) fn set(&self, faults: impl Fn(ShardKey) -> Option<Fault> + Send + 'static) {
+    pub(crate) fn set(&self, faults: impl Fn(ShardKey) -> Option<Fault> + Send + 'static) {
         *self.faults.lock().unwrap() = Box::new(faults);
     }
 

@@ -8,6 +8,7 @@ use super::incarnation;
 use super::recoding::shared_blobs;
 use crate::apply::ApplyError;
 use crate::command::CommittedLocation;
+use crate::feature_level;
 use crate::id_counters::was_issued;
 use crate::queries::time::cluster_time_ms;
 use crate::reply::Refusal;
@@ -103,6 +104,11 @@ pub(in crate::apply) fn write_blob(
     }
     write_runs(txn, blob, &place, born);
     let row = BlobRow {
+        born: if is_inline {
+            0
+        } else {
+            noted_birth(txn, born)?
+        },
         length: new.length,
         references: 1,
         generation: 1,
@@ -111,6 +117,12 @@ pub(in crate::apply) fn write_blob(
     };
     BLOBS.put(txn, &blob, &row);
     Ok(())
+}
+
+/// The value of [`BlobRow::born`] for shards that are committed at this revision.
+pub(in crate::apply) fn noted_birth(txn: &Txn<'_>, revision: u64) -> Result<u64, StoreError> {
+    let is_noted = feature_level::of_namespace(txn)? >= feature_level::HELD_SHARDS;
+    Ok(if is_noted { revision } else { 0 })
 }
 
 /// Enters the runs of a location in their groups as those of `blob`, with a repair for each missing slot.

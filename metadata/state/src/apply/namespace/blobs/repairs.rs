@@ -4,6 +4,7 @@
 //! run in its blob's row tells readers to avoid the slot.
 
 use crate::apply::namespace::next_revision;
+use crate::apply::namespace::reclaim::backup_hold::release_lost;
 use crate::apply::{ApplyError, ApplyResult};
 use crate::queries::recoding::is_kept_whole;
 use crate::reply::{Refusal, Reply};
@@ -120,7 +121,7 @@ fn run_of(blob: &mut BlobRow, group: GroupId, first: ChunkId) -> Option<&mut Chu
 /// Which blobs' runs are recorded.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RecordScope {
-    /// Blobs with references, and retired ones.
+    /// Blobs with references, and retired and held ones.
     Living,
     /// Those, and dead blobs that somebody may still read.
     Readable,
@@ -161,6 +162,9 @@ impl RepairRecorder {
         }
         run.missing.insert(at, slot);
         let chunks = run.chunks;
+        if blob.is_beyond_repair() && release_lost(txn, row.blob)? {
+            return Ok(());
+        }
         let born = match self.revision {
             Some(revision) => revision,
             None => *self.revision.insert(next_revision(txn)?),

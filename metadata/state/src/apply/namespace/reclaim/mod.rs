@@ -4,12 +4,15 @@
 //! dead --delay--> condemned: disks remove its runs --every slot has removed them--> spent --no lease--> forgotten
 //! ```
 //!
+//! The newest scheduled backup may hold a dead blob beyond the delay (`backup_hold.rs`).
+//!
 //! Once a blob is condemned nobody may read it any more, and its inline bytes go at once. A run's row stays until every
 //! slot has removed the run and no lease covers its chunk ids, so that no commit can use them again: the deletes
 //! would remove the data of a delayed commit. The blob's row stays until its runs are gone and none of its
 //! wraps is valid, so that the blob cannot be committed again. A replaced disk delays nothing: the slot's new disk
 //! answers for it.
 
+pub(super) mod backup_hold;
 pub(super) mod deletion_hold;
 pub(crate) mod lifecycle;
 pub(super) mod lost_objects;
@@ -26,9 +29,10 @@ use crate::reply::{Refusal, Reply};
 use crate::store::StoreError;
 use crate::store::txn::{RowAge, Rows, Txn};
 use crate::tables::{
-    BLOBS, BlobRow, BlobRowLocation, CONDEMNED_BLOBS, DEAD_BLOBS, GROUP_RUNS, GroupRunRow,
-    INLINE_BLOBS, LEASES, REPAIRS, RETIRED_OF, SPENT_RUNS, TableKey,
+    BACKUP_HOLD, BLOBS, BlobRow, BlobRowLocation, CONDEMNED_BLOBS, DEAD_BLOBS, GROUP_RUNS,
+    GroupRunRow, INLINE_BLOBS, LEASES, REPAIRS, RETIRED_OF, SPENT_RUNS, TableKey,
 };
+use backup_hold::{ROWS_OF_HOLDING, hold_if_named};
 use messages::upkeep::RunSlot;
 use shard_deletions::ROWS_OF_QUEUING;
 use types::id::{BlobId, ChunkId, GroupId};
@@ -46,6 +50,8 @@ const MIN_FORGOTTEN_AT_ONCE: usize = 32;
 
 /// Rows of a condemned blob itself: the blob, its death, its inline bytes, its condemnation.
 const ROWS_OF_BLOB: usize = 4;
+// A blob is never condemned for lack of the rows to hold it.
+const _: () = assert!(ROWS_OF_HOLDING <= ROWS_OF_BLOB);
 /// With one queued run. It only decides how many rows are fetched ahead.
 const USUAL_ROWS_OF_BLOB: usize = ROWS_OF_BLOB + 1 + ROWS_OF_QUEUING;
 
@@ -63,10 +69,17 @@ pub(in crate::apply) fn condemn(txn: &mut Txn<'_>, died_before_ms: u64) -> Apply
     fetch_blobs_and_runs(txn, &Vec::from_iter(likely.map(|((_, blob), _)| *blob)))?;
     // Most clusters have no retired blob, and condemning retires none. That saves a seek for each blob.
     let any_retired = RETIRED_OF.scan(txn, &[]).next().transpose()?.is_some();
-    for ((died_ms, blob), _) in dead {
-        if !condemn_blob(txn, died_ms, blob, any_retired, &mut rows_left)? {
+    let mut hold = BACKUP_HOLD.get(txn, &())?.unwrap_or_default();
+    let held_before = hold.held;
+    for ((died_ms, blob), death) in dead {
+        if rows_left >= ROWS_OF_HOLDING && hold_if_named(txn, &mut hold, (died_ms, blob), death)? {
+            rows_left -= ROWS_OF_HOLDING;
+        } else if !condemn_blob(txn, died_ms, blob, any_retired, &mut rows_left)? {
             break;
         }
+    }
+    if hold.held != held_before {
+        BACKUP_HOLD.put(txn, &(), &hold);
     }
     Ok(Reply::Done)
 }

@@ -4,6 +4,7 @@
 //! row is gone was swept before, so no reference is removed twice. Once a version's sweep has begun, nobody can read
 //! the version.
 
+use super::backup_hold::destroyed_at;
 use crate::apply::ApplyResult;
 use crate::apply::namespace::blobs::drop_reference;
 use crate::apply::namespace::next_revision;
@@ -39,7 +40,13 @@ pub(in crate::apply) fn sweep(
         None => first_numbers(txn, version)?,
     };
     let mut rows = 0;
-    sweep_parts(txn, version, &mut left, &mut rows)?;
+    sweep_parts(
+        txn,
+        version,
+        destroyed_at(txn, since_ms)?,
+        &mut left,
+        &mut rows,
+    )?;
     let done = match row.parts {
         Some(_) => left.is_empty(),
         None => left.is_empty() && sweep_manifest(txn, version, rows)?,
@@ -76,10 +83,11 @@ fn first_numbers(txn: &Txn<'_>, version: VersionId) -> Result<Vec<u32>, StoreErr
         .collect()
 }
 
-/// Removes parts from the front of `left`, and counts the rows.
+/// Removes parts from the front of `left`, and counts the rows. `died` replaces the revision at which their blobs die.
 fn sweep_parts(
     txn: &mut Txn<'_>,
     version: VersionId,
+    died: Option<u64>,
     left: &mut Vec<u32>,
     rows: &mut usize,
 ) -> Result<(), StoreError> {
@@ -97,7 +105,7 @@ fn sweep_parts(
                 None => *revision.insert(next_revision(txn)?),
             };
             for piece in part.pieces {
-                drop_reference(txn, piece.blob, revision)?;
+                drop_reference(txn, piece.blob, died.unwrap_or(revision))?;
             }
             PARTS.delete(txn, &(version, *number));
         }

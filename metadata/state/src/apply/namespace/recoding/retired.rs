@@ -63,8 +63,8 @@ pub(super) fn release(txn: &mut Txn<'_>, id: BlobId) -> Result<(), StoreError> {
     change_totals(txn, |totals| totals.retired.remove(row.bytes))
 }
 
-/// Releases the former locations of a blob that is being condemned, as far as the remaining rows allow. Deleted data
-/// leaves the disks, whatever backups name it. Returns whether none is left.
+/// Releases the former locations of a blob that is being condemned, as far as the remaining rows allow. Only the newest
+/// scheduled backup can still hold them. Returns whether none is left.
 pub(in crate::apply) fn release_retired_of(
     txn: &mut Txn<'_>,
     blob: BlobId,

@@ -4,7 +4,7 @@ use super::queue::dequeue;
 use super::retired::retire;
 use crate::apply::ApplyError;
 use crate::apply::namespace::blobs::runs::{admit_runs, note_run_lengths};
-use crate::apply::namespace::blobs::{MAX_COMMIT_ROWS, write_runs};
+use crate::apply::namespace::blobs::{MAX_COMMIT_ROWS, noted_birth, write_runs};
 use crate::apply::namespace::sessions::live_session;
 use crate::apply::namespace::{allocate_ids, next_revision};
 use crate::queries::recoding::{find_queued, find_recoding, still_wanted};
@@ -40,18 +40,20 @@ pub(super) fn switch(txn: &mut Txn<'_>, recoded: &RecodedBlob) -> Result<(), App
     let other_id = BlobId::new(allocate_ids(txn, NamespaceIdKind::Blob, 1)?);
 
     let revision = next_revision(txn)?;
+    let born = noted_birth(txn, revision)?;
     note_run_lengths(txn, session, written)?;
     let place = BlobRowLocation::Runs { profile, runs };
-    let unreferenced = |place| BlobRow {
+    let unreferenced = |place, born| BlobRow {
         references: 0,
         place,
+        born,
         condemned: None,
         ..blob
     };
     if !is_wanted {
         // As orphans, these shards would count towards the limit beyond which an operator has to look.
         write_runs(txn, other_id, &place, revision);
-        BLOBS.put(txn, &other_id, &unreferenced(place));
+        BLOBS.put(txn, &other_id, &unreferenced(place, born));
         let died = (cluster_time_ms(txn)?, other_id);
         DEAD_BLOBS.put(txn, &died, &DeadBlobRow { born: revision });
         return Ok(());
@@ -60,7 +62,7 @@ pub(super) fn switch(txn: &mut Txn<'_>, recoded: &RecodedBlob) -> Result<(), App
         txn,
         id,
         other_id,
-        &unreferenced(blob.place.clone()),
+        &unreferenced(blob.place.clone(), blob.born),
         revision,
     )?;
     write_runs(txn, id, &place, revision);
@@ -68,6 +70,7 @@ pub(super) fn switch(txn: &mut Txn<'_>, recoded: &RecodedBlob) -> Result<(), App
     let blob = BlobRow {
         generation,
         place,
+        born,
         ..blob
     };
     BLOBS.put(txn, &id, &blob);
