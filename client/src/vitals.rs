@@ -89,9 +89,11 @@ impl VitalsReporter {
     }
 
     fn vitals(&self) -> Vitals {
+        self.storage.look_up_ahead();
         let mut vitals = self.metadata.0.vitals();
         vitals.complaints.extend(self.storage.complaints());
         vitals.complaints.extend(rpc::pulse::complaint());
+        vitals.failed_lookups = rpc::failed_lookups();
         vitals.jobs = (self.jobs)();
         vitals
     }

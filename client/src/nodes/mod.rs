@@ -181,6 +181,16 @@ impl StorageNodes {
         local
     }
 
+    /// Has the host names of new servers looked up, before a read or a repair needs them.
+    pub(crate) fn look_up_ahead(&self) {
+        let servers = BTreeSet::from_iter(self.known.read().disks.values().copied());
+        for server in servers {
+            if let Some(address) = self.addresses.resolve(server) {
+                rpc::look_up_ahead(&address);
+            }
+        }
+    }
+
     /// What is wrong with the links to the servers.
     pub(crate) fn complaints(&self) -> Vec<Complaint> {
         let others = self.others.read();

@@ -31,6 +31,9 @@ pub struct Checkup {
     pub flapping: Vec<Flapping>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<Trouble>,
+    /// The troubles with [`Symptom::LookupFails`](super::trouble::Symptom::LookupFails).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_lookups: Vec<Trouble>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failing_jobs: Vec<FailingJob>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -34,6 +34,10 @@ pub enum Symptom {
     /// Only small frames reach the peer.
     LargeFramesLost,
     PacketsLost,
+    /// The host name of the peer cannot be looked up. The link may still work, with the last good addresses.
+    ///
+    /// 0.6.0 cannot decode this symptom, so it is sent only in fields `failed_lookups`, and to a gateway that has it.
+    LookupFails,
 }
 
 /// What a server notices about itself, or about its link to a peer.
@@ -54,6 +58,9 @@ pub struct Vitals {
     /// Empty for a metadata server, which is asked for its jobs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<JobRecord>,
+    /// The complaints with [`Symptom::LookupFails`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_lookups: Vec<Complaint>,
 }
 
 /// The leader's answer to a gateway's vitals.
@@ -126,6 +133,7 @@ impl Symptom {
             Self::Unresponsive => "unresponsive",
             Self::LargeFramesLost => "large_frames_lost",
             Self::PacketsLost => "packets_lost",
+            Self::LookupFails => "lookup_fails",
         }
     }
 
@@ -139,6 +147,7 @@ impl Symptom {
             Self::Unresponsive => "does not answer in time",
             Self::LargeFramesLost => "link drops large frames",
             Self::PacketsLost => "link loses packets",
+            Self::LookupFails => "name lookups fail",
         }
     }
 
@@ -147,12 +156,13 @@ impl Symptom {
         !matches!(self, Self::VolumeHangs | Self::VolumeSlow | Self::Starved)
     }
 
-    /// The part of a server that has it: "volume", "process" or "link".
+    /// The part of a server that has it: "volume", "process", "link" or "name server".
     pub fn part(self) -> &'static str {
         match self {
             Self::VolumeHangs | Self::VolumeSlow => "volume",
             Self::Starved | Self::Unresponsive => "process",
             Self::Unreachable | Self::LargeFramesLost | Self::PacketsLost => "link",
+            Self::LookupFails => "name server",
         }
     }
 }
@@ -170,7 +180,11 @@ impl Trouble {
 
     /// Whether a server is to blame, or may be.
     pub fn points_at(&self, node: NodeId) -> bool {
-        self.server == node || self.symptom.part() == "link" && self.peers == [node]
+        match self.symptom.part() {
+            "name server" => false,
+            "link" => self.server == node || self.peers == [node],
+            _ => self.server == node,
+        }
     }
 }
 
@@ -222,6 +236,10 @@ impl fmt::Display for Trouble {
             Symptom::PacketsLost => write!(
                 f,
                 "{links} {have} lost packets for {time}; check cables and error counters {place}"
+            ),
+            Symptom::LookupFails => write!(
+                f,
+                "{server} has failed to look up the host names of {peers} for {time}; check its name servers (DNS)"
             ),
         }
     }

@@ -21,6 +21,7 @@
 //! - A caller knows whether a failed call may have been executed ([`CallError`]).
 //! - A silent peer is noticed: both ends of a connection for calls ask for signs of life, and every wait for bulk has a
 //!   limit.
+//! - A peer with a host name stays reachable at its last good addresses while no name server answers.
 //! - A link on which calls are slow or stall is examined. Connections then get small segments, or a detour.
 
 pub mod bulk;
@@ -40,6 +41,7 @@ pub use connection::addresses::{
     AddressBook, AddressResolver, FallbackAddresses, TransportStream, connect_tcp,
 };
 pub use connection::dial::{CallError, error_with_causes};
+pub use connection::host_names::{failed_lookups, look_up_ahead};
 pub use connection::large_io::{LargeReads, allow_large_writes};
 pub use connection::self_wakes::AbsorbSelfWakes;
 pub use connection::side_protocols::Relay;

@@ -143,7 +143,7 @@ impl VoterHealth<'_> {
             }
             Symptom::Starved => complaint.seconds >= 4,
             // The peers may be down. If they are not, they elect another leader by themselves.
-            Symptom::Unreachable | Symptom::Unresponsive => false,
+            Symptom::Unreachable | Symptom::Unresponsive | Symptom::LookupFails => false,
         })
     }
 
@@ -296,8 +296,7 @@ mod tests {
         };
         let vitals = Vitals {
             complaints: complaints.iter().map(complaint).collect(),
-            reached: Vec::new(),
-            jobs: Vec::new(),
+            ..Vitals::default()
         };
         let standing = Some(Standing {
             vitals,

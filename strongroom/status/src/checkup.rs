@@ -11,8 +11,9 @@ use messages::healing::Seconds;
 use messages::jobs::FailingJob;
 use messages::trouble::Trouble;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::NodeId;
+use types::wording::short_list;
 
 /// How well a cluster is. The numbers are the values of the metric `strongroom_health`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -77,6 +78,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
     }
     if let Some(checkup) = &status.checkup {
         all.extend(no_gateway(&checkup.gateways));
+        all.extend(failed_lookups(&checkup.failed_lookups));
         all.extend(checkup.troubles.iter().map(trouble));
         all.extend(checkup.replicas.iter().filter_map(replica));
         all.extend(checkup.gateways.iter().filter_map(gateway));
@@ -181,6 +183,19 @@ fn trouble(trouble: &Trouble) -> Finding {
         _ => "A link has a gray failure",
     };
     Finding::new(Level::Warn, title, "trouble", trouble.to_string())
+}
+
+/// An outage of the name servers affects all servers, so they share a line.
+fn failed_lookups(all: &[Trouble]) -> Option<Finding> {
+    let time = Seconds(all.iter().map(|it| it.seconds).max()?);
+    let servers = short_list(all.iter().map(|it| it.server), 3);
+    let peers = BTreeSet::from_iter(all.iter().flat_map(|it| &it.peers));
+    let peers = short_list(peers.into_iter(), 3);
+    let text = format!(
+        "looking up the host names of {peers} has failed on {servers} for {time}; check the name servers (DNS), and restart no server meanwhile: it would lose the last good addresses"
+    );
+    let title = "Host names cannot be looked up";
+    Some(Finding::new(Level::Warn, title, "trouble", text))
 }
 
 fn replica(check: &ReplicaCheck) -> Option<Finding> {
@@ -312,7 +327,16 @@ mod tests {
         use GatewayState::{Fails, Silent, Unknown};
         use Level::{Bad, Good, Warn};
         type Change = fn(&mut Checkup);
-        let cases: [(Change, Level, bool, &str); 16] = [
+        let cases: [(Change, Level, bool, &str); 17] = [
+            (
+                |it| {
+                    it.failed_lookups
+                        .push(Trouble::new(NodeId::new(1), Symptom::LookupFails, 9))
+                },
+                Warn,
+                true,
+                "Host names cannot",
+            ),
             (
                 |it| {
                     it.troubles

@@ -121,7 +121,8 @@ impl ClusterMetrics {
             .filter(|it| it.remedy != FlappingRemedy::Healed);
         let flapping: BTreeSet<(NodeId, bool)> = flapping.map(|it| (it.node, true)).collect();
         each("strongroom_flapping", flapping.into_iter().collect());
-        let troubles = checkup.troubles.iter().map(|it| {
+        let troubles = checkup.troubles.iter().chain(&checkup.failed_lookups);
+        let troubles = troubles.map(|it| {
             let peer = match it.peers[..] {
                 [peer] => peer.to_string(),
                 _ => String::new(),

@@ -43,7 +43,7 @@ pub(super) fn gateway_vitals() -> GatewayVitals {
         vitals: Vitals {
             complaints: vec![complaint],
             reached: vec![NODE],
-            jobs: Vec::new(),
+            ..Vitals::default()
         },
         readable: vec![DISK],
         near: None,
@@ -85,6 +85,27 @@ fn troubles_stay_the_same() {
         clearance: Some(types::Label::default()),
     };
     golden("near-gateway", &near);
+}
+
+#[test]
+fn failed_lookups_stay_the_same() {
+    let symptom = Symptom::LookupFails;
+    assert_eq!(serde_json::json!(symptom), symptom.name());
+    let vitals = Vitals {
+        failed_lookups: vec![Complaint {
+            symptom,
+            peer: Some(NODE),
+            seconds: 9,
+        }],
+        ..Vitals::default()
+    };
+    let trouble = Trouble::new(NODE, symptom, 9);
+    assert!(!trouble.points_at(NODE), "lists of members do not have it");
+    let checkup = Checkup {
+        failed_lookups: vec![trouble],
+        ..Checkup::default()
+    };
+    golden("failed-lookups", &(vitals, checkup));
 }
 
 #[test]
@@ -145,6 +166,7 @@ fn checkups_stay_the_same() {
             .map(flapping)
             .into(),
         troubles: Vec::new(),
+        failed_lookups: Vec::new(),
         failing_jobs: Vec::new(),
         panicked_jobs: Vec::new(),
     };

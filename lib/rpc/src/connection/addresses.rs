@@ -1,15 +1,22 @@
 //! Where servers listen at the moment, and how to connect to them. That is TCP, unless an implementation replaces it.
 
+use crate::connection::host_names::HOST_NAMES;
 use crate::connection::socket::SocketOptions;
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use parking_lot::RwLock;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use types::{HostAddress, NodeId};
+
+/// Of one address of a host before the next. It is many round trips of a data centre, so the preferred address wins if it works.
+const HEAD_START: Duration = Duration::from_millis(50);
 
 /// A connection, before TLS.
 pub trait TransportStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -28,38 +35,67 @@ pub trait AddressResolver: Send + Sync + 'static {
         options: SocketOptions,
     ) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
         let address = self.resolve(node);
-        async move { open(address, "", &options).await }.boxed()
+        async move { connect_to_peer(node, address, "", &options).await }.boxed()
     }
 }
 
-/// Connects to a server by TCP. A host name is looked up, and each of its IP addresses is tried. `written_in` says for an
-/// error message where the address is from.
+/// Connects to a host by TCP. A host name is looked up, and each of its IP addresses is tried. No former address is
+/// used, since the caller may not verify who answers. `written_in` says for an error message where the address is from.
 ///
 /// # Errors
 /// When the name has no IP address, or none of them accepts the connection.
 pub async fn connect_tcp(address: &HostAddress, written_in: &str) -> io::Result<TcpStream> {
-    connect_with(address, written_in, &SocketOptions::default()).await
+    let found = match address {
+        HostAddress::Ip(address) => vec![*address],
+        HostAddress::Name { name, port } => tokio::net::lookup_host((name.as_str(), *port))
+            .await
+            .map_err(|error| unresolved(name.as_str(), written_in, &error.to_string()))?
+            .collect(),
+    };
+    let options = SocketOptions::default();
+    let attempts = found.into_iter().map(|it| options.connect(it)).collect();
+    first_to_connect(attempts).await
 }
 
-async fn connect_with(
-    address: &HostAddress,
+async fn connect_to_peer(
+    node: NodeId,
+    address: Option<HostAddress>,
     written_in: &str,
     options: &SocketOptions,
-) -> io::Result<TcpStream> {
-    let (name, port) = match address {
-        HostAddress::Ip(address) => return options.connect(*address).await,
-        HostAddress::Name { name, port } => (name.as_str(), *port),
-    };
-    let found = tokio::net::lookup_host((name, port)).await;
-    let found = found.map_err(|error| unresolved(name, written_in, &error.to_string()))?;
-    let mut failure = unresolved(name, written_in, "it has no IP address");
-    for address in found {
-        match options.connect(address).await {
-            Ok(socket) => return Ok(socket),
-            Err(error) => failure = error,
+) -> io::Result<Box<dyn TransportStream>> {
+    let found =
+        match address.ok_or_else(|| io::Error::other("its address is not known"))? {
+            HostAddress::Ip(address) => vec![address],
+            HostAddress::Name { name, port } => HOST_NAMES
+                .addresses(node, name.as_str(), port)
+                .await
+                .map_err(|why| unresolved(name.as_str(), written_in, &why))?,
+        };
+    let attempts = found.into_iter().map(|it| options.connect(it)).collect();
+    Ok(Box::new(first_to_connect(attempts).await?))
+}
+
+/// Begins the next attempt when one has failed or had its head start, and lets the earlier ones go on (RFC 8305). So an
+/// address that drops packets does not hide the others.
+async fn first_to_connect<T>(
+    mut waiting: VecDeque<impl Future<Output = io::Result<T>>>,
+) -> io::Result<T> {
+    let mut running = FuturesUnordered::new();
+    let mut failure = io::Error::other("the host has no IP address");
+    loop {
+        running.extend(waiting.pop_front());
+        let ended = if waiting.is_empty() {
+            Ok(running.next().await)
+        } else {
+            timeout(HEAD_START, running.next()).await
+        };
+        match ended {
+            Ok(Some(Ok(connection))) => return Ok(connection),
+            Ok(Some(Err(error))) => failure = error,
+            Ok(None) => return Err(failure),
+            Err(_) => {}
         }
     }
-    Err(failure)
 }
 
 fn unresolved(name: &str, written_in: &str, why: &str) -> io::Error {
@@ -70,16 +106,6 @@ fn unresolved(name: &str, written_in: &str, why: &str) -> io::Error {
     io::Error::other(format!(
         "the host name {name}{place} cannot be looked up: {why}"
     ))
-}
-
-async fn open(
-    address: Option<HostAddress>,
-    written_in: &str,
-    options: &SocketOptions,
-) -> io::Result<Box<dyn TransportStream>> {
-    let address = address.ok_or_else(|| io::Error::other("its address is not known"))?;
-    let socket = connect_with(&address, written_in, options).await?;
-    Ok(Box::new(socket))
 }
 
 /// The addresses that one process knows. All clones share them.
@@ -127,7 +153,7 @@ impl AddressResolver for AddressBook {
         options: SocketOptions,
     ) -> BoxFuture<'static, io::Result<Box<dyn TransportStream>>> {
         let (address, place) = (self.resolve(node), Arc::clone(&self.written_in));
-        async move { open(address, &place, &options).await }.boxed()
+        async move { connect_to_peer(node, address, &place, &options).await }.boxed()
     }
 }
 
@@ -201,6 +227,31 @@ mod tests {
         let expected =
             "the host name nowhere.invalid, which is written in [metadata] of gateway.toml, cannot";
         assert!(error.starts_with(expected), "{error}");
+    }
+
+    /// Each attempt is a number of milliseconds, after which it connects or fails.
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_address_does_not_hide_the_others() {
+        type Attempt = (u64, bool);
+        const SILENT: Attempt = (100_000, false);
+        async fn attempt((place, (millis, connects)): (usize, Attempt)) -> io::Result<usize> {
+            tokio::time::sleep(Duration::from_millis(millis)).await;
+            connects.then_some(place).ok_or(io::Error::other("refused"))
+        }
+        for (attempts, expected) in [
+            (vec![(20, true), (1, true)], (Some(0), 20)),
+            (vec![SILENT, SILENT, (1, true)], (Some(2), 101)),
+            (vec![(2, false), (1, true)], (Some(1), 3)),
+            (vec![(200, true), (1, false)], (Some(0), 200)),
+            (vec![(200, false), (1, false)], (None, 200)),
+            (vec![], (None, 0)),
+        ] {
+            let began = tokio::time::Instant::now();
+            let waiting = attempts.iter().copied().enumerate().map(attempt);
+            let first = first_to_connect(waiting.collect()).await;
+            let found = (first.ok(), began.elapsed().as_millis());
+            assert_eq!(found, expected, "{attempts:?}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 pub(crate) mod accept;
 pub(crate) mod addresses;
 pub(crate) mod dial;
+pub(crate) mod host_names;
 pub(crate) mod large_io;
 pub(crate) mod link;
 pub(crate) mod local;

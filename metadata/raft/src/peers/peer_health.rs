@@ -231,6 +231,7 @@ impl PeerMonitor {
                 .collect(),
             reached: known.keys().copied().map(NodeId::new).collect(),
             jobs: Vec::new(),
+            failed_lookups: rpc::failed_lookups(),
         };
         let volumes = voters.iter().filter_map(|id| known.get(id)?.volume_time());
         self.own.look(links, volumes.min()).await;

@@ -29,6 +29,7 @@ use messages::admin::ServerRole;
 use messages::checkup::{Checkup, GatewayCheck, GatewayState, Part, ProbeReport, ReplicaCheck};
 use messages::jobs::ServerJobs;
 use messages::metadata::MetadataError;
+use messages::trouble::{Symptom, Trouble};
 use metadata_state::apply::SESSION_TTL_MS;
 use metadata_state::queries::time::cluster_time_ms;
 use metadata_state::store::{Store, StoreError};
@@ -83,11 +84,14 @@ impl Health {
         replicas
             .iter_mut()
             .for_each(|it| it.trail_full &= self.core.is_audited());
+        let is_lookup = |it: &Trouble| it.symptom == Symptom::LookupFails;
+        let (failed_lookups, troubles) = self.troubles().into_iter().partition(is_lookup);
         Ok(Checkup {
             gateways,
             replicas,
             flapping: flapping?,
-            troubles: self.troubles(),
+            troubles,
+            failed_lookups,
             failing_jobs: jobs.iter().flat_map(ServerJobs::failing).collect(),
             panicked_jobs: jobs.iter().flat_map(ServerJobs::panicked).collect(),
         })

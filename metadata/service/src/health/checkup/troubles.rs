@@ -2,9 +2,10 @@
 //!
 //! A complaint about a link has two ends. The server with the most such links is blamed for all of them, then the next one.
 //! A link counts as cut only if its far end was known to run meanwhile: a server that is down is no trouble of a link, and
-//! other findings name it.
+//! other findings name it. The same holds for a host name, which some name servers forget while its server is down.
 
 use messages::trouble::{Complaint, Symptom, Trouble, Vitals};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,6 +59,7 @@ impl ComplaintBoard {
         for seen in vitals.reached.iter().take(MAX_ENTRIES).chain([&node]) {
             self.running.note(*seen, at);
         }
+        vitals.complaints.append(&mut vitals.failed_lookups);
         vitals
             .complaints
             .retain(|it| it.peer.is_some() == it.symptom.is_about_peer());
@@ -116,15 +118,18 @@ impl ComplaintBoard {
             .filter(|(_, _, it)| it.symptom == Symptom::Starved)
             .map(|(node, ..)| node)
             .collect();
+        let unresolved = self.links_with(Symptom::LookupFails, now);
         for (node, at, complaint) in self.complaints(now) {
             let Complaint {
                 symptom,
                 peer,
                 seconds,
             } = complaint;
-            // What a starved process measures, or fails to answer, says nothing about its links.
+            // What a starved process measures, or fails to answer, says nothing about its links. Nor does a failed lookup.
             let is_explained = peer.is_some_and(|peer| {
-                peer == node || starved.contains(&node) || starved.contains(&peer)
+                let lacks_address =
+                    symptom == Symptom::Unreachable && unresolved.contains(&(node, peer));
+                peer == node || starved.contains(&node) || starved.contains(&peer) || lacks_address
             });
             if is_explained
                 || peer.is_some_and(|peer| !known.contains(&peer))
@@ -132,17 +137,22 @@ impl ComplaintBoard {
             {
                 continue;
             }
-            match peer {
-                Some(peer) if symptom != Symptom::Unresponsive => {
-                    note_link(links.entry(symptom).or_default(), node, peer, seconds)
+            let (server, other) = match (symptom, peer) {
+                (_, None) | (Symptom::LookupFails, _) => (node, peer),
+                (Symptom::Unresponsive, Some(peer)) => (peer, Some(node)),
+                (_, Some(peer)) => {
+                    note_link(links.entry(symptom).or_default(), node, peer, seconds);
+                    continue;
                 }
-                _ => {
-                    let server = peer.unwrap_or(node);
-                    let new = Trouble::new(server, symptom, seconds);
-                    let trouble = servers.entry((server, symptom)).or_insert(new);
-                    trouble.seconds = trouble.seconds.max(seconds);
-                    trouble.peers.extend(peer.map(|_| node));
-                }
+            };
+            let new = Trouble::new(server, symptom, seconds);
+            let trouble = servers.entry((server, symptom)).or_insert(new);
+            trouble.seconds = trouble.seconds.max(seconds);
+            // A process with several roles reports its lookups once for each.
+            if let Some(other) = other
+                && !trouble.peers.contains(&other)
+            {
+                trouble.peers.push(other);
             }
         }
         for (node, (first, last)) in &self.second_hand.0 {
@@ -177,17 +187,18 @@ impl ComplaintBoard {
                 .get(&(node, role))
                 .is_some_and(|(at, _)| now < *at + FRESH_FOR)
         };
+        let is_storage = |peer: &&NodeId| has_role(**peer, Reporter::Storage);
+        let cut = LazyCell::new(|| self.links_with(Symptom::Unreachable, now));
         let slows_clients = |trouble: &&Trouble| match trouble.symptom {
             Symptom::Starved => true,
             Symptom::LargeFramesLost | Symptom::PacketsLost => trouble.peers.len() > 1,
             // Calls reach the leader through any other metadata server.
-            Symptom::Unreachable => {
-                trouble
-                    .peers
-                    .iter()
-                    .filter(|peer| has_role(**peer, Reporter::Storage))
-                    .count()
-                    > 1
+            Symptom::Unreachable => trouble.peers.iter().filter(is_storage).count() > 1,
+            // With their last good addresses, the gateway still reaches its peers.
+            Symptom::LookupFails => {
+                let is_cut = |peer: &&NodeId| cut.contains(&(trouble.server, **peer));
+                let storage = trouble.peers.iter().filter(is_storage);
+                storage.filter(is_cut).count() > 1
             }
             Symptom::VolumeHangs | Symptom::VolumeSlow | Symptom::Unresponsive => false,
         };
@@ -202,8 +213,11 @@ impl ComplaintBoard {
             .filter(|(node, role)| *role == Reporter::Gateway && has_role(*node, *role));
         let (own, gateways) = (*blamed.get(&gateway)?, gateways.count());
         // A slow gateway is better than none. One whose requests fail is not.
-        let is_useless =
-            gateways == 1 && matches!(own.symptom, Symptom::LargeFramesLost | Symptom::Unreachable);
+        let is_useless = gateways == 1
+            && matches!(
+                own.symptom,
+                Symptom::LargeFramesLost | Symptom::Unreachable | Symptom::LookupFails
+            );
         (2 * blamed.len() <= gateways || is_useless).then(|| own.clone())
     }
 
@@ -216,12 +230,21 @@ impl ComplaintBoard {
         fresh.flat_map(|((node, _), (at, all))| all.iter().map(|it| (*node, *at, *it)))
     }
 
+    /// Who complains of this symptom, and about whom.
+    fn links_with(&self, symptom: Symptom, now: Instant) -> BTreeSet<(NodeId, NodeId)> {
+        let all = self
+            .complaints(now)
+            .filter(|(.., it)| it.symptom == symptom);
+        all.filter_map(|(node, _, it)| Some((node, it.peer?)))
+            .collect()
+    }
+
     fn has_lasted(&self, complaint: Complaint, reported: Instant) -> bool {
         match (complaint.symptom, complaint.peer) {
             (Symptom::LargeFramesLost | Symptom::PacketsLost, _) => {
                 complaint.seconds >= LASTING_LOSS_SECONDS
             }
-            (Symptom::Unreachable, Some(peer)) => {
+            (Symptom::Unreachable | Symptom::LookupFails, Some(peer)) => {
                 self.running.0.get(&peer).is_some_and(|(first, last)| {
                     let before_report =
                         |at: Instant| reported.saturating_duration_since(at).as_secs();

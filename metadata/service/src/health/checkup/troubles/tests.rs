@@ -1,7 +1,9 @@
 //! Servers 1 to 3 are metadata servers, 4 to 6 storage servers, and the others gateways.
 
 use super::*;
-use Symptom::{LargeFramesLost, PacketsLost, Starved, Unreachable, Unresponsive, VolumeHangs};
+use Symptom::{
+    LargeFramesLost, LookupFails, PacketsLost, Starved, Unreachable, Unresponsive, VolumeHangs,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -23,10 +25,11 @@ fn board(
                 peer: (to > 0).then(|| NodeId::new(to)),
                 seconds: second.into(),
             });
+            let (failed_lookups, complaints) = complaints.partition(|it| it.symptom == LookupFails);
             let vitals = Vitals {
-                complaints: complaints.collect(),
-                reached: Vec::new(),
-                jobs: Vec::new(),
+                complaints,
+                failed_lookups,
+                ..Vitals::default()
             };
             let role = match node {
                 ..=3 => Reporter::Metadata,
@@ -54,7 +57,23 @@ fn blamed((mut board, now): (ComplaintBoard, Instant)) -> String {
 
 #[test]
 fn the_common_end_of_bad_links_is_blamed() {
-    let cases: [(Complaints<'_>, &str); 7] = [
+    let cases: [(Complaints<'_>, &str); 9] = [
+        (
+            &[
+                (7, 4, LookupFails),
+                (7, 5, LookupFails),
+                (8, 4, LookupFails),
+            ],
+            "7 lookup_fails [4, 5], 8 lookup_fails [4]",
+        ),
+        (
+            &[
+                (7, 4, Unreachable),
+                (7, 4, LookupFails),
+                (8, 5, Unreachable),
+            ],
+            "7 lookup_fails [4], 5 unreachable [8]",
+        ),
         (
             &[(4, 7, Starved), (4, 0, PacketsLost), (4, 99, Unresponsive)],
             "",
@@ -101,11 +120,9 @@ fn the_common_end_of_bad_links_is_blamed() {
 fn a_restart_is_no_cut_link() {
     for seconds in 0..23 {
         let is_down = |node, second| node == 4 && (1..20).contains(&second);
-        assert_eq!(
-            blamed(board(seconds, &[(7, 4, Unreachable)], is_down)),
-            "",
-            "{seconds}"
-        );
+        let complaints = [(7, 4, Unreachable), (8, 4, LookupFails)];
+        let blamed = blamed(board(seconds, &complaints, is_down));
+        assert_eq!(blamed, "", "{seconds}");
     }
 }
 
@@ -122,7 +139,17 @@ fn a_server_that_only_gateways_reach_is_named() {
 
 #[test]
 fn at_most_half_of_the_gateways_step_aside() {
-    let cases: [(Complaints<'_>, bool); 6] = [
+    let cases: [(Complaints<'_>, bool); 8] = [
+        (&[(7, 4, LookupFails), (7, 5, LookupFails)], false),
+        (
+            &[
+                (7, 4, LookupFails),
+                (7, 5, LookupFails),
+                (7, 4, Unreachable),
+                (7, 5, Unreachable),
+            ],
+            true,
+        ),
         (&[(7, 0, Starved)], true),
         (&[(7, 1, PacketsLost), (7, 4, PacketsLost)], true),
         (&[(7, 4, Unreachable), (7, 5, Unreachable)], true),

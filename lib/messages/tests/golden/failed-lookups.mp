@@ -1,0 +1,1 @@
+’ƒªcomplaints§reached®failed_lookups‘ƒ§symptom¬lookup_fails¤peer§seconds	„¨gateways¨replicas¨flapping®failed_lookups‘…¦server¤diskÀ§symptom¬lookup_fails¥peers§seconds	
