@@ -155,3 +155,43 @@ async fn revoked_keys_are_refused() {
         }
     }
 }
+
+/// Whatever a user sends just before or after its removal, nothing is left that nobody owns.
+/// Method: the gateway has just cached the user's key. It may write into another user's bucket, where writers own objects.
+#[tokio::test]
+async fn a_removed_user_leaves_nothing_without_an_owner() {
+    let world = World::new().await;
+    let at = world.address;
+    let neighbour = format!("id={}", world.user_id("neighbour").await);
+    let shared = ask("PUT", "/shared")
+        .header("x-amz-object-ownership", "ObjectWriter")
+        .header("x-amz-grant-write", &neighbour);
+    assert_eq!(shared.send(at).await.status, 200);
+    let send = async |request| by(OTHER_KEY, request).send(at).await;
+    let write = async |path: &str| {
+        let put = send(ask("PUT", path).body("left")).await;
+        let begun = send(ask("POST", path).query("uploads", "")).await;
+        [put.status, begun.status]
+    };
+    assert_eq!(write("/shared/before").await, [200, 200]);
+    world.service.remove_key(OTHER_KEY.into()).await.unwrap();
+    world.service.remove_user("neighbour".into()).await.unwrap();
+
+    let created = send(ask("PUT", "/late")).await;
+    assert_eq!(outcome(&created), (403, "InvalidAccessKeyId".to_owned()));
+    assert_eq!(ask("HEAD", "/late").send(at).await.status, 404);
+
+    write("/shared/after").await;
+    for key in ask("GET", "/shared").send(at).await.all("Key") {
+        let path = format!("/shared/{key}");
+        assert_eq!(ask("GET", &path).send(at).await.body, b"left");
+        assert_eq!(ask("DELETE", &path).send(at).await.status, 204);
+    }
+    let uploads = ask("GET", "/shared").query("uploads", "").send(at).await;
+    assert!(!uploads.all("Key").is_empty());
+    for (key, id) in uploads.all("Key").iter().zip(uploads.all("UploadId")) {
+        let abort = ask("DELETE", format!("/shared/{key}")).query("uploadId", &id);
+        assert_eq!(abort.send(at).await.status, 204);
+    }
+    assert_eq!(ask("DELETE", "/shared").send(at).await.status, 204);
+}

@@ -18,7 +18,7 @@ use crate::s3::protocol::tags::{self, MAX_BUCKET_TAGS};
 use crate::xml::documents::CreateBucketConfiguration;
 use client::BucketError;
 use http::header::LOCATION;
-use messages::metadata::{BucketSetting, Tags};
+use messages::metadata::{BucketSetting, MetadataError, Tags};
 use s3s::dto::Tagging;
 use s3s::{S3ErrorCode, S3Result, s3_error};
 use types::acl::Acl;
@@ -61,6 +61,10 @@ pub(crate) async fn create(call: &Call, payload: Payload) -> S3Result<Response> 
                 return Err(S3ErrorCode::BucketAlreadyOwnedByYou.into());
             }
             reset_list(call, &change, acl).await?;
+        }
+        // The caller's user or role was removed after this gateway had read its credentials.
+        Err(BucketError::Refused(MetadataError::NoSuchUser)) => {
+            return Err(S3ErrorCode::InvalidAccessKeyId.into());
         }
         Err(error) => return Err(error.to_s3()),
     }

@@ -61,12 +61,13 @@ impl Accounts {
             }
             PolicyChange::RemoveRole { name } => {
                 let id = self.role_row(&name).await?.id;
-                // As for users, a bucket can appear in between: see `accounts.rs`.
-                let owned = self.core.owned_buckets(id.clone()).await?;
-                if !owned.is_empty() {
-                    return Err(MetadataError::PolicyRefused(PolicyRefusal::RoleOwnsBuckets));
+                let in_use = MetadataError::PolicyRefused(PolicyRefusal::RoleOwnsBuckets);
+                let unchecked_from = Some(self.check_no_buckets(&id, in_use).await?);
+                RoleCommand::Remove {
+                    name,
+                    id,
+                    unchecked_from,
                 }
-                RoleCommand::Remove { name, id }
             }
             _ => return Err(MetadataError::NoSuchCall),
         };

@@ -1,11 +1,7 @@
 //! Users and access keys. Secrets are sealed on their way into the log, and opened only for gateways.
 //!
-//! A user can be removed only without keys and without buckets. Keys belong to the same half as users, so `apply`
-//! checks them. Buckets belong to the other half, so this module checks them before it proposes the removal. A bucket
-//! can therefore appear in between: from a request that a gateway admitted before the user's last key was removed, that
-//! is within the half second for which gateways cache keys, or while such a request lasts. Nobody owns that bucket
-//! then, and no later user does either, since user ids are random. [`Accounts::change_owner`] gives it to another
-//! user.
+//! A user can be removed only without keys and without buckets. `apply` checks the keys. This module checks the
+//! buckets that exist, by an index, and `apply` those that were created since.
 //!
 //! Giving gateways only the daily keys of Signature Version 4 would still let a thief sign for a day, and sign URLs for
 //! seven.
@@ -24,6 +20,7 @@ use metadata_core::peer_calls::{KEY_DISCLOSURE_PATH, KeyDisclosure};
 use metadata_core::random;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::queries::accounts;
+use metadata_state::queries::buckets::lowest_future_bucket;
 use metadata_state::queries::policies::{AppliedPolicy, policies_for_user};
 use metadata_state::reply::{Refusal, Reply, not_approved};
 use metadata_state::store::{Store, StoreError};
@@ -33,7 +30,7 @@ use metadata_state::tables::{
 use seal::access_key::{AccessKeyContext, random_access_key};
 use std::time::Duration;
 use types::codec;
-use types::id::{NodeId, TenantId};
+use types::id::{BucketId, NodeId, TenantId};
 
 /// Most disclosures that are remembered.
 const MAX_REMEMBERED_DISCLOSURES: usize = 100_000;
@@ -131,11 +128,26 @@ impl Accounts {
         let asked = name.clone();
         let row = self.core.read_few(move |store| USERS.get(store, &asked));
         let user = row.await?.ok_or(MetadataError::NoSuchUser)?.user;
-        if !self.core.owned_buckets(user.id.clone()).await?.is_empty() {
-            return Err(MetadataError::UserInUse);
-        }
-        let remove = ClusterCommand::RemoveUser { name, id: user.id };
+        let checked = self.check_no_buckets(&user.id, MetadataError::UserInUse);
+        let remove = ClusterCommand::RemoveUser {
+            name,
+            unchecked_from: Some(checked.await?),
+            id: user.id,
+        };
         self.core.propose(cluster(remove)).await.map(drop)
+    }
+
+    /// Fails with `refusal` if a user or role owns a bucket. Otherwise returns the lowest id of a bucket that it may get later.
+    pub(super) async fn check_no_buckets(
+        &self,
+        owner: &str,
+        refusal: MetadataError,
+    ) -> Result<BucketId, MetadataError> {
+        let unchecked_from = self.core.read(lowest_future_bucket).await?;
+        if !self.core.owned_buckets(owner.to_owned()).await?.is_empty() {
+            return Err(refusal);
+        }
+        Ok(unchecked_from)
     }
 
     pub(crate) async fn add_key(&self, new: NewAccessKey) -> Result<Credential, MetadataError> {

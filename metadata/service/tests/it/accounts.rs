@@ -1,15 +1,19 @@
 //! Users and access keys: what `apply` allows, and the service on top of it.
 
-use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, bucket_name, profile};
+use crate::fixture::{Machine, MemoryLog, Outage, OverMemoryLog, World, bucket_name, profile};
 use bytes::Bytes;
 use messages::MetadataService;
 use messages::accounts::{
     AccessKeySecret, AccessKeyState, AccountService, Credential, NewAccessKey,
 };
 use messages::metadata::{CreateBucket, MetadataError};
+use messages::policies::PolicyRefusal;
+use metadata_state::queries::buckets::lowest_future_bucket;
 use std::sync::Arc;
-use strongroom_metadata::command::{ClusterCommand, NamespaceCommand, RaiseLevel};
-use strongroom_metadata::feature_level::KNOWN;
+use strongroom_metadata::command::{
+    ClusterCommand, NamespaceCommand, PolicyCommand, RaiseLevel, RoleCommand,
+};
+use strongroom_metadata::feature_level::{CHECKED_OWNERS, KNOWN};
 use strongroom_metadata::tables::{ACCESS_KEYS, AccessKeyRow, BUCKETS, DISCLOSED_KEYS};
 use strongroom_metadata::{Command, Keyring, MetadataServer, Refusal, Reply, ServerConfig};
 use types::Label;
@@ -34,6 +38,7 @@ fn remove_user(name: &str, id: &str) -> ClusterCommand {
     ClusterCommand::RemoveUser {
         name: name.to_owned(),
         id: id.to_owned(),
+        unchecked_from: None,
     }
 }
 
@@ -331,4 +336,69 @@ async fn owners_stay() {
         to: "carol".into(),
     });
     assert_eq!(wrong, Reply::Refused(Refusal::OwnerChanged));
+}
+
+/// Of the removal of a user or role and a new bucket of it, the second is refused. Below level 12, neither is.
+/// Method: the bucket's id is reserved before or after the proposer's check, which has seen no bucket. The first bucket of
+/// the fixture has the same owner, and shows that `apply` does not read what the proposer has checked.
+#[test]
+fn a_bucket_and_the_removal_of_its_owner_exclude_each_other() {
+    let role = |command| ClusterCommand::Policy(PolicyCommand::Role(command));
+    for case in 0..16 {
+        let [is_role, is_reserved_early, is_bucket_first, is_checked] =
+            [1, 2, 4, 8].map(|bit| case & bit != 0);
+        let mut world = World::of_level(CHECKED_OWNERS - u32::from(!is_checked));
+        let early = is_reserved_early.then(|| world.reserve_bucket_id());
+        let unchecked_from = Some(lowest_future_bucket(&world.machine.store).unwrap());
+        let bucket = early.unwrap_or_else(|| world.reserve_bucket_id());
+        let (name, id) = ("ada".to_owned(), "steward".to_owned());
+        let (add, remove, in_use) = if is_role {
+            let add = RoleCommand::Add {
+                name: name.clone(),
+                id: id.clone(),
+                tenant: TenantId::new(0),
+                trust: Bytes::new(),
+                description: Bytes::new(),
+                max_seconds: 3600,
+            };
+            let remove = RoleCommand::Remove {
+                name,
+                id,
+                unchecked_from,
+            };
+            (
+                role(add),
+                role(remove),
+                Refusal::Policy(PolicyRefusal::RoleOwnsBuckets),
+            )
+        } else {
+            let add = add_user(&name, &id);
+            (
+                add,
+                ClusterCommand::RemoveUser {
+                    name,
+                    id,
+                    unchecked_from,
+                },
+                Refusal::UserInUse,
+            )
+        };
+        assert_eq!(refused(&world.machine, add), None);
+        let (second, refusal) = if is_bucket_first {
+            let made = world.try_to_make_bucket("late", bucket);
+            assert!(matches!(made, Reply::Bucket(_)), "{case}: {made:?}");
+            (world.machine.cluster(remove), in_use)
+        } else {
+            assert_eq!(refused(&world.machine, remove), None, "{case}");
+            (
+                world.try_to_make_bucket("late", bucket),
+                Refusal::NoSuchUser,
+            )
+        };
+        if is_checked {
+            assert_eq!(second, Reply::Refused(refusal), "{case}");
+        } else {
+            assert!(!matches!(second, Reply::Refused(_)), "{case}: {second:?}");
+        }
+    }
 }

@@ -235,7 +235,11 @@ fn an_approval_is_for_one_user() {
     let subject = key_of("ada", at(2));
     approve_as_two(&machine, &subject);
     let (name, id) = (ADA.0.to_owned(), ADA.1.to_owned());
-    let removed = machine.cluster(ClusterCommand::RemoveUser { name, id });
+    let removed = machine.cluster(ClusterCommand::RemoveUser {
+        name,
+        id,
+        unchecked_from: None,
+    });
     assert_eq!(removed, Reply::Done);
     let nobody = ApprovalCommand::Request {
         by: 1,

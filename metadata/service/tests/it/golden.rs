@@ -408,7 +408,14 @@ fn account_commands() -> Vec<(&'static str, ClusterCommand)> {
                 tenant,
             },
         ),
-        ("remove user", C::RemoveUser { name, id }),
+        (
+            "remove user",
+            C::RemoveUser {
+                name,
+                id,
+                unchecked_from: None,
+            },
+        ),
         ("enable key", state(AccessKeyState::Active)),
         ("disable key", state(AccessKeyState::Disabled)),
         ("remove key", C::RemoveKey { id: key.id.clone() }),

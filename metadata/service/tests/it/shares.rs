@@ -72,6 +72,7 @@ fn a_rule_ends_with_its_user_or_role() {
             tenant: TENANT,
         },
         ClusterCommand::RemoveUser {
+            unchecked_from: None,
             name: name(),
             id: id(),
         },
@@ -88,6 +89,7 @@ fn a_rule_ends_with_its_user_or_role() {
             max_seconds: 3600,
         }),
         of_role(RoleCommand::Remove {
+            unchecked_from: None,
             name: name(),
             id: id(),
         }),

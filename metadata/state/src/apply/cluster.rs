@@ -100,7 +100,11 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &ClusterCommand)
         ClusterCommand::AddUser { name, id, tenant } => {
             accounts::add_user(txn, wall, name, id, *tenant)
         }
-        ClusterCommand::RemoveUser { name, id } => accounts::remove_user(txn, name, id),
+        ClusterCommand::RemoveUser {
+            name,
+            id,
+            unchecked_from,
+        } => accounts::remove_user(txn, name, id, *unchecked_from),
         ClusterCommand::AddKey {
             id,
             user,

@@ -17,6 +17,7 @@ mod destruction;
 mod downtime;
 mod level_checks;
 mod namespace;
+mod owners;
 mod relabel;
 mod rows_ahead;
 mod transfers;

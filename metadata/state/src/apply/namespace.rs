@@ -16,7 +16,7 @@ mod tags;
 pub(crate) mod usage;
 mod versions;
 
-use super::{ApplyError, ApplyResult, level_checks};
+use super::{ApplyError, ApplyResult, level_checks, owners};
 use crate::command::request_digest::RequestDigest;
 use crate::command::{GroupSummary, MakeBucket, NamespaceCommand};
 use crate::feature_level;
@@ -293,6 +293,7 @@ fn make_bucket(txn: &mut Txn<'_>, wall: WallTime, make: &MakeBucket) -> ApplyRes
         let owner = owner.unwrap_or_default();
         return Err(Refusal::BucketExists { owner }.into());
     }
+    owners::check_not_removed(txn, &request.owner)?;
     datasets::check_new_name(txn, &request.name)?;
     let reserved = BUCKET_IDS.get(txn, &make.bucket)?;
     if !matches!(reserved, Some(BucketIdRow::Reserved { .. })) {

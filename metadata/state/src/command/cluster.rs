@@ -72,12 +72,15 @@ pub enum ClusterCommand {
         id: String,
         tenant: TenantId,
     },
-    /// Removes a user who has no access keys.
+    /// Removes a user who has no access keys and, from level 12 on, no buckets.
     RemoveUser {
         /// The user's name.
         name: String,
         /// The id of the user that was looked up. A later user may have the same name.
         id: String,
+        /// The proposer has seen that the user owns no bucket with a lower id. `None`: all buckets are checked.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unchecked_from: Option<BucketId>,
     },
     /// Creates an access key.
     AddKey {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use messages::policies::PolicyHolder;
 use serde::{Deserialize, Serialize};
 use types::codec;
-use types::id::TenantId;
+use types::id::{BucketId, TenantId};
 
 /// A change of groups, roles or policies. Needs level 7.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +100,12 @@ pub enum RoleCommand {
         /// As in `Add`.
         max_seconds: Option<u32>,
     },
-    /// Removes a role without policies. Whether it owns buckets was checked before.
-    Remove { name: String, id: String },
+    /// Removes a role without policies and, from level 12 on, without buckets.
+    Remove {
+        name: String,
+        id: String,
+        /// The proposer has seen that the role owns no bucket with a lower id. `None`: all buckets are checked.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unchecked_from: Option<BucketId>,
+    },
 }

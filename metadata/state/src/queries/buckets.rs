@@ -1,9 +1,13 @@
 //! Buckets by their names.
 
+use crate::id_counters::first_unissued_id;
 use crate::queries::datasets::shown_bucket;
 use crate::store::StoreError;
 use crate::store::txn::Rows;
-use crate::tables::{BUCKET_NAMES, BUCKETS, TableKey};
+use crate::tables::{
+    BUCKET_IDS, BUCKET_NAMES, BUCKETS, BucketIdRow, NAMESPACE_COUNTERS, NAMESPACE_INCARNATION,
+    NamespaceIdKind, TableKey,
+};
 use messages::metadata::{Bucket, BucketFence};
 use types::id::BucketId;
 use types::name::BucketName;
@@ -31,6 +35,23 @@ pub fn buckets_named(rows: &impl Rows, name: &BucketName) -> Result<Vec<Bucket>,
         buckets.push(bucket);
     }
     Ok(buckets)
+}
+
+/// The lowest id that a bucket can have if it is created after this call.
+///
+/// # Errors
+/// When the store is broken.
+pub fn lowest_future_bucket(rows: &impl Rows) -> Result<BucketId, StoreError> {
+    // The counter is read first, so that no id is missed if it is reserved meanwhile.
+    let next = NAMESPACE_COUNTERS.get(rows, &NamespaceIdKind::Bucket)?;
+    let incarnation = NAMESPACE_INCARNATION.get(rows, &())?.unwrap_or(0);
+    let unissued = BucketId::new(first_unissued_id(incarnation, next));
+    for row in BUCKET_IDS.entries(rows, &[]) {
+        if let (reserved, BucketIdRow::Reserved { .. }) = row? {
+            return Ok(reserved.min(unissued));
+        }
+    }
+    Ok(unissued)
 }
 
 /// Whether a request has a fence, and its bucket is gone or no longer as the fence says.

@@ -269,6 +269,8 @@ pub const LEASES: Table<(SessionId, LeaseId), LeaseRow> = Table::new(0x46, "leas
 pub const BUCKETS: Table<BucketId, BucketRow> = Table::new(0x47, "buckets");
 /// Ids of buckets that are not created yet, or are deleted.
 pub const BUCKET_IDS: Table<BucketId, BucketIdRow> = Table::new(0x52, "bucket ids");
+/// The ids of the users and roles that were removed from level 12 on. They get no bucket.
+pub const REMOVED_OWNERS: Table<String, ()> = Table::new(0xb0, "removed owners");
 /// Buckets by name and digest of their label: a name is unique per label.
 pub const BUCKET_NAMES: Table<(BucketName, [u8; 32]), BucketId> = Table::new(0x48, "bucket names");
 /// Current versions of objects: what GET and LIST see.

@@ -7,7 +7,7 @@ use messages::policies::{PolicyHolder, PolicyRefusal};
 use strongroom_metadata::Refusal;
 use strongroom_metadata::command::{ClusterCommand, PolicyCommand, RoleCommand, SealedPolicy};
 use strongroom_metadata::tables::*;
-use types::id::TenantId;
+use types::id::{BucketId, TenantId};
 
 const TENANT: TenantId = TenantId::new(5);
 
@@ -64,6 +64,15 @@ pub(super) fn commands() -> Vec<(&'static str, ClusterCommand)> {
             PolicyCommand::Role(RoleCommand::Remove {
                 name: name(),
                 id: "ef".repeat(32),
+                unchecked_from: None,
+            }),
+        ),
+        (
+            "remove role without buckets",
+            PolicyCommand::Role(RoleCommand::Remove {
+                name: name(),
+                id: "ef".repeat(32),
+                unchecked_from: Some(BucketId::new(6)),
             }),
         ),
         (
@@ -117,6 +126,7 @@ pub(super) fn rows(g: &mut Samples) {
         tenant: TENANT,
         created,
     };
+    g.check_row("removed owner", &REMOVED_OWNERS, &"ef".repeat(32), &());
     g.check_row("user group", &USER_GROUPS, &name(), &group);
     g.check_row(
         "group member",

@@ -1,13 +1,12 @@
 //! Users and access keys: commands of the cluster half.
 //!
 //! Invariants: a key's user exists. The id of a removed key is never used again. [`USER_KEYS`] names exactly a user's
-//! keys. Secrets stay sealed. Whether a user owns buckets is not checked here, since buckets belong to the namespace
-//! half.
+//! keys. Secrets stay sealed.
 
 use super::approvals;
 use super::policies::forget_user;
 use crate::apply::level_checks::require_cluster_level;
-use crate::apply::{ApplyError, ApplyResult};
+use crate::apply::{ApplyError, ApplyResult, owners};
 use crate::feature_level;
 use crate::reply::{Refusal, Reply};
 use crate::store::txn::Txn;
@@ -17,7 +16,7 @@ use crate::tables::{
 use bytes::Bytes;
 use messages::accounts::{AccessKeyInfo, AccessKeyState, User};
 use messages::metadata::WallTime;
-use types::id::{NodeId, TenantId};
+use types::id::{BucketId, NodeId, TenantId};
 
 pub(in crate::apply) fn add_user(
     txn: &mut Txn<'_>,
@@ -40,12 +39,18 @@ pub(in crate::apply) fn add_user(
     Ok(Reply::User(user))
 }
 
-pub(in crate::apply) fn remove_user(txn: &mut Txn<'_>, name: &String, id: &str) -> ApplyResult {
+pub(in crate::apply) fn remove_user(
+    txn: &mut Txn<'_>,
+    name: &String,
+    id: &String,
+    unchecked_from: Option<BucketId>,
+) -> ApplyResult {
     user(txn, name, id)?;
     let first = USER_KEYS.scan(txn, &name.bytes()).next().transpose()?;
     if first.is_some() {
         return Err(Refusal::UserInUse.into());
     }
+    owners::remove(txn, id, unchecked_from, Refusal::UserInUse.into())?;
     forget_user(txn, name)?;
     USERS.delete(txn, name);
     Ok(Reply::Done)

@@ -2,7 +2,7 @@
 
 use crate::apply::cluster::policy_rows::{forget_policies, refused};
 use crate::apply::cluster::shares::forget_share;
-use crate::apply::{ApplyError, ApplyResult};
+use crate::apply::{ApplyError, ApplyResult, owners};
 use crate::command::RoleCommand;
 use crate::queries::policies::policies_of;
 use crate::reply::Reply;
@@ -49,11 +49,17 @@ pub(super) fn apply(txn: &mut Txn<'_>, wall: WallTime, command: &RoleCommand) ->
             ROLES.put(txn, name, &row);
             Ok(Reply::Done)
         }
-        RoleCommand::Remove { name, id } => {
+        RoleCommand::Remove {
+            name,
+            id,
+            unchecked_from,
+        } => {
             existing(txn, name, id)?;
             if !policies_of(txn, &PolicyHolder::Role(name.clone()))?.is_empty() {
                 return Err(refused(PolicyRefusal::RoleHasPolicies));
             }
+            let in_use = refused(PolicyRefusal::RoleOwnsBuckets);
+            owners::remove(txn, id, *unchecked_from, in_use)?;
             forget_role(txn, name)?;
             Ok(Reply::Done)
         }
