@@ -12,11 +12,16 @@ use strongroom_wire::Reply;
 const AT_ONCE: usize = 3;
 
 /// The operations whose repetition may be refused because the first attempt has succeeded, with the code.
-const DONE_BEFORE: [(&str, &str); 4] = [
+const DONE_BEFORE: [(&str, &str); 8] = [
     ("AbortMultipartUpload", "NoSuchUpload"),
     ("CreateBucket", "BucketAlreadyOwnedByYou"),
     ("DeleteBucket", "NoSuchBucket"),
     ("DeleteDatasetVersion", "NoSuchBucket"),
+    ("PutDatasetVersion", "BucketAlreadyExists"),
+    ("PutTransferPack", "TransferRefused"),
+    // These two end the sender's own access.
+    ("DeleteBucketPolicy", "AccessDenied"),
+    ("PutBucketLabel", "NoSuchBucket"),
 ];
 
 /// A request that is repeated, during its first attempt and afterwards, gets the first answer and leaves what one

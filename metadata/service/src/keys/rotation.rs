@@ -27,6 +27,7 @@ use metadata_raft::time::millis;
 use metadata_state::command::{ClusterCommand, Command, NamespaceCommand};
 use metadata_state::queries::removals::removals_are_held;
 use metadata_state::queries::time::cluster_time_ms;
+use metadata_state::reply::{Refusal, Reply};
 use metadata_state::store::{Store, StoreError};
 use metadata_state::tables::{
     BUCKETS, BucketRow, KEKS, NAMESPACE_COUNTERS, NamespaceIdKind, PAST_VERSIONS, RESEAL_WALKS,
@@ -37,6 +38,8 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use types::id::BucketId;
 
+/// How often a new version of a bucket's key may find its number taken.
+const MAX_INSTALL_ATTEMPTS: usize = 16;
 /// Cluster time after which rows that do not open are tried again.
 const UNREADABLE_FOR_MS: u64 = 3_600_000;
 
@@ -158,15 +161,22 @@ impl Keys {
 
     /// Installs the next unused version, and returns it.
     pub(super) async fn install_next(&self, bucket: BucketId) -> Result<u32, MetadataError> {
-        let last = self.core.read(move |store| versions(store, bucket)).await?;
-        let version = last.last().copied().unwrap_or(0) + 1;
-        let install = ClusterCommand::InstallKek {
-            bucket,
-            version,
-            wrapped: self.core.keyring.fresh_kek(bucket, version),
-        };
-        self.core.propose(Command::Cluster(install)).await?;
-        Ok(version)
+        for _ in 0..MAX_INSTALL_ATTEMPTS {
+            let last = self.core.read(move |store| versions(store, bucket)).await?;
+            let version = last.last().copied().unwrap_or(0) + 1;
+            let install = ClusterCommand::InstallKek {
+                bucket,
+                version,
+                wrapped: self.core.keyring.fresh_kek(bucket, version),
+            };
+            match self.core.propose_raw(Command::Cluster(install)).await? {
+                // An overlapping request has taken this version.
+                Reply::Refused(Refusal::KekExists) => {}
+                reply => return reply.into_result().map(|_| version),
+            }
+        }
+        let why = "other requests keep replacing the bucket's key";
+        Err(MetadataError::Unavailable(why.to_owned()))
     }
 
     /// Replaces some keys that may be worn out. Returns whether none is left, for good.
