@@ -91,7 +91,12 @@ pub fn warnings(status: &RecoveryStatus) -> Vec<RecoveryWarning> {
         .newest
         .as_ref()
         .and_then(|newest| newest.recovery_key);
-    if let Some(key) = keys.recovery_key.filter(|key| newest != Some(*key)) {
+    // A new cluster or leader writes its first backup within a minute. Meanwhile the disks can be restored.
+    let is_on_disks = |key| matches!(&status.disk_copy, Some(DiskCopyStatus::On(copy)) if copy.recovery_key == Some(key));
+    if let Some(key) = keys.recovery_key
+        && newest != Some(key)
+        && (backups.newest.is_some() || !is_on_disks(key))
+    {
         warnings.push(warning(
             &format!("The leader has no backup for recovery key {key} yet"),
             "With backup_hours, it writes one within a minute. Otherwise:",
