@@ -283,7 +283,7 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
     put(&late).await;
     hall.run(&["metadata", "backup", "friday"]);
     wait_until("the status says that copies fail", SOON, || {
-        let status = hall.run(&["status"]);
+        let status = hall.status(&[]);
         status.contains("Copying backups off site fails") && status.contains("1 waiting")
     });
     let mut off_site = start_off_site(hall);
@@ -362,7 +362,7 @@ async fn the_off_site_copy_and_the_first_recovery_key_restore_everything() {
         .await
         .unwrap();
     assert!(
-        hall.run(&["status"])
+        hall.status(&[])
             .contains("Nothing is deleted since the metadata was restored")
     );
 

@@ -78,7 +78,7 @@ async fn the_data_disks_and_the_recovery_key_restore_everything() {
     site.assert_copy_is_rehearsed();
     let older = site.copy_files();
     load.go_on_for(PROMISED + Duration::from_secs(1));
-    assert!(site.has_current_copy(), "{}", hall.run(&["status"]));
+    assert!(site.has_current_copy(), "{}", hall.status(&[]));
     let (authority, before) = (site.recovery()["authority"].clone(), site.names());
     let disks_before = site.serving();
     let lost_at = Instant::now();
@@ -345,7 +345,7 @@ impl<'h> Site<'h> {
     fn assert_idle_copies_nothing(&self) {
         let (mut seen, mut last_write) = (BTreeSet::new(), Instant::now());
         wait_until("an idle cluster writes no file of the copy", SOON, || {
-            self.hall.run(&["status"]);
+            self.hall.status(&[]);
             for name in self.disks.iter().flat_map(|disk| self.names_on(disk)) {
                 if seen.insert(name) {
                     last_write = Instant::now();
