@@ -17,6 +17,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     faults,
     folders,
     half_broken,
+    held_shards,
     histories,
     layouts,
     lineage,
@@ -116,6 +117,7 @@ def last_step(life: Life) -> None:
     """Once all work has ended, the sites are good and have kept their records."""
     for name, hall in life.halls.items():
         upkeep.check(life, name)
+        held_shards.rehearse_held(life, name)
         if any(it.inputs for it in life.origins.values()):
             lineage.show_lineage(life, name)
         if hall.readings:
