@@ -1,7 +1,7 @@
-"""Makes the stored cluster of a release: `make.py PROGRAM NAME` writes `clusters/NAME.tar.xz`.
+"""Makes the stored cluster of a release: `make.py PROGRAM SOURCES NAME`.
 
 It fills a new cluster with what the program's feature level can store, and records how the program
-answers requests for all of it. Those answers are `expected.json` in the archive.
+answers requests for all of it. Those answers are `expected.json` in `clusters/NAME.tar.xz`.
 """
 
 import argparse
@@ -16,6 +16,7 @@ import subprocess
 import tarfile
 import tempfile
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 import rsa
@@ -27,18 +28,24 @@ from stored_cluster import (
     MADE_IN,
     METADATA,
     OPENED_AT,
+    PATIENCE,
     S3,
+    TRAINING,
     Cluster,
     await_disk_copy,
+    await_whole,
     content,
     digest,
     eventually,
     isolated,
+    remove_rows,
+    sides,
+    without,
 )
 
 CODED = 5_000
 """A length above the 4 KiB up to which the metadata holds an object's bytes."""
-LARGEST_ARCHIVE = 8_000_000
+LARGEST_ARCHIVE = 10_000_000
 DRAINED = "disk-drained"
 """The disk whose slots move to the second of `DISKS`."""
 OTHER_S3 = "127.0.0.1:9200"
@@ -114,6 +121,7 @@ class Contents:
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the program of the release")
+    parser.add_argument("sources", type=Path, help="its checkout, for the Python package")
     parser.add_argument("name", help="the name of the archive: the release's commit")
     arguments = parser.parse_args()
     archive = Path(__file__).resolve().parent / "clusters" / f"{arguments.name}.tar.xz"
@@ -126,10 +134,11 @@ def main():
         tempfile.TemporaryDirectory() as scratch,
         isolated(arguments.program, MADE_IN, Path(scratch), MADE_AT) as cluster,
     ):
+        cluster.package = arguments.sources.resolve() / "python/src"
         facts = fill(install(cluster))
         cluster.stop()
     (MADE_IN / "expected.json").write_text(json.dumps(facts, indent=1))
-    pack(archive, arguments.program)
+    pack(archive, arguments.program, arguments.sources)
     shutil.rmtree(MADE_IN)
     print(f"{archive}: level {facts['level']}, {archive.stat().st_size} bytes")
 
@@ -150,7 +159,11 @@ def install(cluster: Cluster) -> Contents:
     cluster.variables["STRONGROOM_RECLAIM_AFTER_SECONDS"] = "2"
     # A debug build then splits the catalogue of the copy on the disks as it does above 12 MiB.
     cluster.variables["STRONGROOM_TEST_LIMITS_DIVISOR"] = "100000"
-    cluster.run("init", "--data", MADE_IN / METADATA[0], *addresses(1), "--profile", "2+1")
+    init = ["init", "--data", MADE_IN / METADATA[0], *addresses(1), "--profile", "2+1"]
+    # The key is made with the backup, since each destruction would wait for a new one.
+    if "--recovery-key-later" in cluster.run("init", "--help"):
+        init.append("--recovery-key-later")
+    cluster.run(*init)
     configure(METADATA[0], "log_file_mib = 1")
     cluster.start(METADATA[0])
     contents = eventually(lambda: Contents(cluster))
@@ -190,7 +203,7 @@ def install(cluster: Cluster) -> Contents:
     cluster.run("certificate", *holder, "--data", METADATA[0], "--out", "kept/operator-2.pem")
     second = profile.replace(f"{METADATA[0]}/operator.pem", "kept/operator-2.pem")
     (MADE_IN / SECOND_OPERATOR[1]).write_text(second)
-    cluster.until_it_works("status")
+    await_whole(cluster)
     return contents
 
 
@@ -208,8 +221,11 @@ def fill(contents: Contents) -> dict:
         (7, data_sets),
         (7, destruction),
         (10, takedown_list),
+        (11, lineage),
+        (11, removed_rows),
         (6, uploads),
         (6, labels_and_quotas),
+        (11, raised_copy),
         (7, versions),
         (7, locks),
         (7, encryption),
@@ -236,6 +252,8 @@ def fill(contents: Contents) -> dict:
     if contents.level >= 7:
         contents.keep("audit-report.json", "audit", "report", "--object", "plain/coded", "--json")
         contents.keep("audit.json", "audit", "verify", "--json")
+    if contents.level >= 11:
+        await_trails_on_the_disks()
     if contents.level >= 9:
         await_disk_copy(contents.cluster)
     return contents.facts
@@ -364,11 +382,12 @@ def destroy(contents: Contents, receipt: str, reason: str, *named: str | Path) -
         # Longer than the reclaim delay, which begins again with each addition.
         time.sleep(12)
         status = cluster.run("destroy", "status")
+        print(status.splitlines()[-1])
         if "redact" in status:
             cluster.run("dataset", "redact", "s3://shards/0.tar", user="ada")
         contents.keep(receipt, "destroy", "receipt", number)
 
-    eventually(skip_the_hours_of_waiting)
+    eventually(skip_the_hours_of_waiting, 5 * PATIENCE)
     return number
 
 
@@ -387,6 +406,64 @@ def takedown_list(contents: Contents) -> None:
     file.write_text(f"by-key\n{digest(content('by-sum', 40))}\nabsent\n")
     named = ["--erase-list", file, "--in", "listed"]
     contents.facts["takedown"] = destroy(contents, "list-receipt.json", "order 18", *named)
+
+
+def lineage(contents: Contents) -> None:
+    """A model has an input that its run has noted, and a report has that model as a stated one."""
+    cluster, s3 = contents.cluster, contents.s3
+    for bucket in ("rows", "model", "report"):
+        s3.create_bucket(Bucket=bucket)
+    s3.put_object(Bucket="rows", Key="0.jsonl", Body=rows(range(40)), ChecksumAlgorithm="SHA256")
+    s3.put_object(Bucket="rows", Key="1.jsonl", Body=rows(range(40, 60)))
+    cluster.python("-m", "strongroom", "index", "s3://rows", "--kind", "lines")
+    cluster.run("dataset", "tag", "s3://rows", "v1", user="ada")
+    cluster.python(TRAINING, "train", "rows--v1", "s3://model/run")
+    cluster.run("dataset", "tag", "s3://model/run/", "v1", user="ada")
+    contents.put("report", "score", 20)
+    cluster.run("dataset", "tag", "s3://report", "v1", "--from", "model--v1", user="ada")
+    for bucket in ("report", "model", "rows"):
+        contents.keep(f"{bucket}.jsonl", "dataset", "manifest", f"s3://{bucket}", "v1", user="ada")
+
+
+def removed_rows(contents: Contents) -> None:
+    """The next version lacks two rows. A takedown erases the file that had them, and marks it."""
+    cluster, gone = contents.cluster, [3, 17]
+    contents.facts["sides"] = without(gone, sides(cluster, "rows--v1"))
+    named = ["--erase-list", remove_rows(cluster, "rows--v1", gone)]
+    assert sides(cluster, "rows--v2") == contents.facts["sides"]
+    contents.facts["rows_takedown"] = destroy(contents, "rows-receipt.json", "order 20", *named)
+    contents.has("rows--v2", "0.jsonl", rows(it for it in range(40) if it not in gone).encode())
+    contents.refuses("ObjectErased", "get_object", Bucket="rows--v1", Key="0.jsonl")
+    again = {"Bucket": "rows", "Key": "0.jsonl", "Body": rows(range(40))}
+    contents.refuses("RecordErased", "put_object", **again)
+    contents.facts["lineage"] = {
+        bucket: cluster.json("dataset", "show", f"s3://{bucket}", "v1", user="ada")
+        for bucket in ("report", "model", "rows")
+    }
+
+
+def rows(ids: Iterable[int]) -> str:
+    return "".join(json.dumps({"id": it}) + "\n" for it in ids)
+
+
+def raised_copy(contents: Contents) -> None:
+    """A bucket with a copy has followed a raise of its source's label."""
+    s3 = contents.s3
+    for bucket in ("raised", "follower"):
+        s3.create_bucket(Bucket=bucket)
+    s3.put_object(Bucket="raised", Key="key", Body=content("raised", 40))
+    s3.copy_object(Bucket="follower", Key="key", CopySource="raised/key")
+    contents.cluster.run("bucket", "relabel", "raised", LABEL)
+    contents.has("follower", "key", content("raised", 40), "cleared")
+    contents.refuses("NoSuchBucket", "get_object", Bucket="follower", Key="key")
+
+
+def await_trails_on_the_disks() -> None:
+    """The disks have the finished files of the trails, and the last records as pieces."""
+    # The disks have every record that is ten seconds old.
+    time.sleep(11)
+    for kind in ("trail", "tail"):
+        assert any(MADE_IN.glob(f"storage/*/audit.server-*_{kind}-*")), kind
 
 
 def waiting_list(contents: Contents) -> None:
@@ -728,7 +805,7 @@ def moved_slots(contents: Contents) -> None:
         if options:
             cluster.run("storage", "--config", file, *options)
         cluster.start("storage")
-        cluster.until_it_works("status")
+        await_whole(cluster)
 
     new.mkdir()
     restart_with(f'"{old}"', f'"{old}", "{new}"', "--admit-disks")
@@ -791,12 +868,12 @@ def must_work(response: dict):
     assert "Error" not in response, response
 
 
-def pack(archive: Path, program: Path):
+def pack(archive: Path, *places: Path):
     # `kept` has a backup, and the test has the third server build its rows again.
     for folder in [*MADE_IN.glob("metadata-*/backups"), MADE_IN / METADATA[2] / "sled"]:
         shutil.rmtree(folder)
     private = [str(Path(__file__).resolve().parents[2]), str(Path.home()) + "/"]
-    private.append(str(program.resolve()))
+    private += [str(place.resolve()) for place in places]
     # A short name would occur by chance.
     private += [name for name in [socket.gethostname()] if len(name) > 5 and name != "localhost"]
     for file in filter(Path.is_file, MADE_IN.rglob("*")):

@@ -21,6 +21,7 @@ import signal
 import socket
 import struct
 import subprocess
+import sys
 import time
 from pathlib import Path
 from unittest import mock
@@ -40,6 +41,7 @@ DISKS = ("disk-0", "disk-1", "disk-2")
 CHUNK = 2 << 20
 """The bytes of an object that one chunk of 2+1 holds."""
 S3 = "127.0.0.1:9000"
+TRAINING = Path(__file__).resolve().with_name("training.py")
 PATIENCE = 120
 """Seconds after which any wait fails."""
 
@@ -60,6 +62,8 @@ class Cluster:
         self.variables = _clock(scratch, ahead)
         """The whole environment of servers and commands."""
         self.profile = folder / "metadata-1/profile.toml"
+        self.package = Path(__file__).resolve().parents[2] / "python/src"
+        """Has the Python package that belongs to the program."""
         self.keys: dict[str, dict[str, str]] = {}
         """The access key of each user, as arguments of a client."""
         self._servers: dict[str, subprocess.Popen] = {}
@@ -112,14 +116,16 @@ class Cluster:
         self._servers.clear()
         self._clients.clear()
 
-    def attempt(self, *words, user: str | None = None, **variables) -> subprocess.CompletedProcess:
+    def attempt(
+        self, *words, user: str | None = None, program: str | None = None, **variables
+    ) -> subprocess.CompletedProcess:
         """Runs a command as the first operator, and with the access key of `user`."""
         environment = self.variables | {"STRONGROOM_CLUSTER": str(self.profile)}
         if user:
             environment |= {name.upper(): value for name, value in self.keys[user].items()}
             environment["AWS_ENDPOINT_URL"] = f"http://{S3}"
         return subprocess.run(
-            [self.program, *map(str, words)],
+            [program or self.program, *map(str, words)],
             cwd=self.folder,
             env=environment | variables,
             stdin=subprocess.DEVNULL,
@@ -137,8 +143,13 @@ class Cluster:
     def json(self, *words, **options):
         return json.loads(self.run(*words, "--json", **options))
 
+    def python(self, *words: str | Path) -> str:
+        """The output of Python with the package, as `ada`."""
+        paths = {"PYTHONPATH": str(self.package), "HOME": str(self.scratch)}
+        return self.run("-B", *words, user="ada", program=sys.executable, **paths)
+
     def until_it_works(self, *words) -> str:
-        """The same for a command that fails while the servers find each other."""
+        """The output of a command that fails while the servers find each other."""
         return eventually(lambda: self.run(*words))
 
     def client(self, user: str, service: str = "s3", address: str = S3):
@@ -183,9 +194,9 @@ def isolated(program: Path, folder: Path, scratch: Path, now: datetime.datetime)
             cluster.kill()
 
 
-def eventually(check):
+def eventually(check, seconds: int = PATIENCE):
     """Repeats `check` until none of its assertions fails, and returns its result."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + seconds
     while True:
         try:
             return check()
@@ -193,6 +204,34 @@ def eventually(check):
             if time.monotonic() > deadline:
                 raise
         time.sleep(0.2)
+
+
+def await_whole(cluster: Cluster) -> None:
+    """Waits until everything serves. The exit code of `status` also counts mere warnings."""
+
+    def is_whole() -> None:
+        status = cluster.attempt("status", "--json")
+        assert json.loads(status.stdout or "{}").get("whole"), status
+
+    eventually(is_whole)
+
+
+def remove_rows(cluster: Cluster, version: str, ids: list[int]) -> Path:
+    """Makes the next version without these rows. Returns the list of the files that had them."""
+    values, old = cluster.scratch / "ids.txt", cluster.scratch / "old.csv"
+    values.write_text("\n".join(map(str, ids)))
+    files = ["--values", values, "--erase-list", old]
+    cluster.python("-m", "strongroom", "remove-rows", f"s3://{version}", "--column", "id", *files)
+    return old
+
+
+def sides(cluster: Cluster, version: str) -> list[list[int]]:
+    """The ids of the rows for training, and of those for validation."""
+    return list(json.loads(cluster.python(TRAINING, "sides", version)))
+
+
+def without(ids: list[int], before: list[list[int]]) -> list[list[int]]:
+    return [[it for it in side if it not in ids] for side in before]
 
 
 def await_disk_copy(cluster: Cluster) -> None:

@@ -20,12 +20,17 @@ from stored_cluster import (
     METADATA,
     OPENED_AT,
     SERVERS,
+    TRAINING,
     Cluster,
     await_disk_copy,
+    await_whole,
     content,
     digest,
     eventually,
     isolated,
+    remove_rows,
+    sides,
+    without,
 )
 
 ARCHIVES = sorted((Path(__file__).parent / "clusters").glob("*.tar.xz"))
@@ -87,6 +92,8 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
         replication_is_remembered(cluster, expected)
     if expected["level"] >= 10:
         has_all_layouts(cluster, answers)
+    if expected["level"] >= 11:
+        lineage_holds(cluster, expected)
 
     raise_level(cluster)
     gets_copy_on_the_disks(cluster, expected)
@@ -97,6 +104,9 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
     if expected["level"] >= 10:
         finish_recoding(cluster)
         cancel_waiting_list(cluster, expected)
+    if expected["level"] >= 11:
+        marks_hold(cluster)
+        lineage_goes_on(cluster, expected)
     cluster.stop()
 
     start(cluster, *SERVERS)
@@ -151,6 +161,9 @@ def test_a_stored_backup_is_restored(stored):
     refusal = cluster.ask("leaver", "s3", "list_buckets", {}).get("Error")
     assert refusal == ("InvalidAccessKeyId" if has_access_list else None)
     evidence_holds(cluster, expected)
+    if expected["level"] >= 11:
+        lineage_holds(cluster, expected)
+        trails_are_whole(cluster)
     cluster.run("metadata", "release")
     raise_level(cluster)
     written = write(cluster, expected)
@@ -183,6 +196,9 @@ def test_a_stored_copy_on_the_disks_is_restored(stored):
     directory_admits(cluster, expected)
     if expected["level"] >= 10:
         has_all_layouts(cluster, answers)
+    if expected["level"] >= 11:
+        lineage_holds(cluster, expected)
+        trails_are_whole(cluster)
     cluster.run("metadata", "release")
     raise_level(cluster)
     is_answered(cluster, unchanged(answers) + write(cluster, expected))
@@ -220,13 +236,7 @@ def deploy(cluster: Cluster, action: str, *options: str) -> str:
 
 def start(cluster: Cluster, *servers: str):
     cluster.start(*servers)
-
-    def is_whole() -> None:
-        # The exit code also asks for a recovery key, which the first releases did not have.
-        status = cluster.attempt("status", "--json")
-        assert json.loads(status.stdout or "{}").get("whole"), status
-
-    eventually(is_whole)
+    await_whole(cluster)
 
 
 def raise_level(cluster: Cluster):
@@ -239,11 +249,19 @@ def raise_level(cluster: Cluster):
 
 def gets_copy_on_the_disks(cluster: Cluster, expected: dict[str, Any]) -> None:
     """An upgraded cluster needs attention until it has a recovery key, and needs no setting."""
+    warning = "has no recovery key"
     if expected["level"] < 8:
-        assert cluster.attempt("status").returncode == 3
+        status = cluster.attempt("status")
+        assert status.returncode == 3 and warning in status.stdout, status
         cluster.run("recovery", "new-key", "--out", cluster.scratch / "recovery.key")
     await_disk_copy(cluster)
-    cluster.until_it_works("status")
+    await_whole(cluster)
+
+    def says_so() -> None:
+        said = cluster.attempt("status").stdout
+        assert "a copy of the metadata, current" in said and warning not in said, said
+
+    eventually(says_so)
 
 
 def rows_are_equal(cluster: Cluster):
@@ -327,7 +345,10 @@ def evidence_holds(cluster: Cluster, expected: dict):
         for file in ("list-receipt.json", "new-list-receipt.json"):
             said = cluster.run("destroy", "verify", kept / file, *authority)
             assert "1 erased, 1 NOT FOUND, 1 OUTSTANDING" in said, said
-            assert "it is equal to the record" in said, said
+            if expected["level"] >= 11:
+                assert "same bytes: listed/equal" in said, said
+            else:
+                assert "it is equal to the record" in said, said
 
 
 def stat(cluster: Cluster, bucket: str) -> dict[str, Any]:
@@ -394,6 +415,46 @@ def replication_is_remembered(cluster: Cluster, expected: dict):
     printed = cluster.run("dataset", "recall", "s3://received", expected["past"], user="ada")
     state = re.search(r"received--v\d+", printed)[0]
     is_answered(cluster, [reading(state, "key", digest(b"first"))])
+
+
+def lineage_holds(cluster: Cluster, expected: dict[str, Any]) -> None:
+    """The versions have their ancestors and descendants, and manifests and a receipt prove them."""
+    kept, authority = cluster.folder / "kept", ["--ca", "kept/keys/ca.pem"]
+    for bucket, wanted in expected["lineage"].items():
+        shown = cluster.json("dataset", "show", f"s3://{bucket}", "v1", user="ada")
+        assert without_new_fields(shown, wanted) == wanted
+    chain = [kept / f"{bucket}.jsonl" for bucket in ("report", "model", "rows")]
+    cluster.run("dataset", "verify", *chain, *authority)
+    assert cluster.attempt("dataset", "verify", *chain[:2], *authority).returncode == 1
+    receipt = cluster.run("destroy", "receipt", expected["rows_takedown"])
+    (kept / "new-rows-receipt.json").write_text(receipt)
+    for file in ("rows-receipt.json", "new-rows-receipt.json"):
+        said = cluster.run("destroy", "verify", kept / file, *authority)
+        assert "model--v1" in said and "report--v1" in said, said
+
+
+def marks_hold(cluster: Cluster) -> None:
+    """An import leaves out the record that the release has erased, but takes a corrected file."""
+    folder = cluster.scratch / "delivery"
+    folder.mkdir()
+    for body, erased in ((content("by-key", 40), 1), (content("corrected", 40), 0)):
+        (folder / "by-key").write_bytes(body)
+        printed = cluster.run("dataset", "import", folder, "s3://listed", "--json", user="ada")
+        summary = json.loads(printed.splitlines()[-1])
+        assert (summary["erased_files"], summary["sent_files"]) == (erased, 1 - erased)
+    cluster.client("ada").delete_object(Bucket="listed", Key="by-key")
+
+
+def lineage_goes_on(cluster: Cluster, expected: dict[str, Any]) -> None:
+    """This build's package reads what the release's has written, and removes further rows. The
+    rest keep their sides. A new version of the model takes up the stored record of its run.
+    """
+    assert json.loads(cluster.python(TRAINING, "load", "s3://model--v1/run")) == list(range(60))
+    assert sides(cluster, "rows--v2") == expected["sides"]
+    remove_rows(cluster, "rows--v2", [5, 44])
+    assert sides(cluster, "rows--v3") == without([5, 44], expected["sides"])
+    cluster.run("dataset", "tag", "s3://model", "v2", user="ada")
+    assert "model--v2" in cluster.run("dataset", "show", "s3://rows", "v1", user="ada")
 
 
 def trails_are_whole(cluster: Cluster):
