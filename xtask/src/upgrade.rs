@@ -11,8 +11,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Version 0.5.0, of level 10. Only from there can a cluster be upgraded while it serves.
-const PREVIOUS: &str = "0fc6fb19503100a8bc135b0b6d191acca2f3871b";
+/// Version 0.6.0, of level 11.
+const PREVIOUS: &str = "73787ef591fa61f2f2f9c162cb206a25bc8a2f86";
 
 /// The tests that open and restore the clusters in `tests/stored/`. The program must be built.
 pub(crate) fn stored(workspace: &Workspace, python: &Python) -> Result<Command> {

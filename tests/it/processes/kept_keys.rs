@@ -48,8 +48,8 @@ pub(super) fn rehearse(cluster: &Joined, backup: &Path, kept: [&str; 2]) -> Resu
     }
 }
 
-/// Makes a recovery key, and confirms it as 0.5.0 requires. Returns its file and its id.
-pub(super) fn new_recovery_key(cluster: &Joined, name: &str) -> (String, String) {
+/// Makes a recovery key, and confirms it. Returns its file and its id.
+fn new_recovery_key(cluster: &Joined, name: &str) -> (String, String) {
     let file = cluster.folder(name).display().to_string();
     let made = printed(cluster, &["recovery", "new-key", "--out", &file, "--json"]);
     let made: Value = serde_json::from_str(&made).unwrap();

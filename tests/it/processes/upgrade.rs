@@ -3,7 +3,7 @@
 
 mod dev_folders;
 
-use super::kept_keys::{new_recovery_key, rehearse};
+use super::kept_keys::rehearse;
 use super::metadata::{Busy, client_of};
 use super::{SOON, content};
 use crate::support::{self, MIB, make_bucket};
@@ -36,7 +36,7 @@ fn refused(cluster: &Joined, arguments: &[&str], why: &str) {
     );
 }
 
-/// Whether everything serves. The exit code of `status` also asks for a recovery key.
+/// Whether everything serves. The exit code of `status` also counts mere warnings.
 fn is_whole(cluster: &Joined) -> bool {
     let status = cluster.attempt(&["status", "--json"]).unwrap();
     serde_json::from_slice::<Value>(&status.stdout).is_ok_and(|status| status["whole"] == true)
@@ -95,7 +95,7 @@ fn upgrade(server: &mut Server, program: &Path) {
 /// back to the earlier build and forward again, without a failed request. The feature level is not raised until every
 /// server knows it. Then the rows of all servers are equal.
 /// A recovery key opens the backup that the earlier build has written. A copy on the disks that it has begun goes on.
-/// Both builds write and read even shards.
+/// Both builds write and read even shards, and continue the audit trails.
 /// Method: clients that never retry write, read, compare and list all the time, through a gateway of each build. The
 /// client of the earlier gateway ends before that is restarted, as if a load balancer had moved it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -113,7 +113,7 @@ async fn servers_of_two_builds_work_as_one_cluster() {
     let recode = |cut| ["recode", "start", BUCKET, "--cut", cut, "--wait"];
     block_in_place(|| cluster.command(&recode("even"))).unwrap();
     let old_backup = back_up(&cluster, "old");
-    let (key, _) = new_recovery_key(&cluster, "recovery.key");
+    let key = cluster.first_recovery_key().display().to_string();
     let busy = Busy::start(&client, BUCKET, "upgrade");
     block_in_place(|| {
         busy.after(20);
@@ -177,6 +177,8 @@ async fn servers_of_two_builds_work_as_one_cluster() {
                     .count()
                     == 3
         });
+        // The trails have records of both builds, and so has their copy on the disks.
+        cluster.command(&["audit", "verify"]).unwrap();
         await_disk_copy(&cluster);
         for backup in [back_up(&cluster, "new"), old_backup] {
             rehearse(&cluster, &backup, ["--recovery-key", &key]).unwrap();
