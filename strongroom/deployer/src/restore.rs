@@ -14,6 +14,7 @@
 mod first_server;
 mod outcome;
 mod own_key;
+mod scratch;
 
 use super::data_disks::{self, DataDisks};
 use super::description::ClusterDescription;
@@ -38,10 +39,10 @@ use recovery_commands::backup::shard_check::ShardCheck;
 use recovery_commands::backup::source::{BackupSource, OpenedBackup};
 use recovery_commands::backup::survivor::Survivor;
 use recovery_commands::rehearse::{self, Trial};
+use scratch::Scratch;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use storage_node::kept_file;
-use tempfile::TempDir;
 
 const AGAIN: &str = "run the same command again";
 
@@ -196,6 +197,7 @@ fn restore_first<'a>(
     let tables = [table_files(&installed)?, disks.group_tables()].concat();
     let tables = options.copy.group_tables(tables, cluster);
     let folder = operator_folder(target)?;
+    let scratch = Scratch::below(&folder)?;
     let own_keys = || OwnKeys::read(&KeyFolder::of(target)?);
     let authority = match origin {
         Origin::Backup(_) => None,
@@ -221,7 +223,10 @@ fn restore_first<'a>(
                     "note: the data disks have a copy of the metadata, which may be newer. To restore that, leave out --backup"
                 );
             }
-            (open_backup(source, &kept, &installed, &folder)?, false)
+            (
+                open_backup(source, &kept, &installed, scratch.path())?,
+                false,
+            )
         }
         Origin::Remains(_) => {
             let remains = Remains {
@@ -233,7 +238,7 @@ fn restore_first<'a>(
                 authority,
                 options: &options.copy,
             };
-            let state = block_on(remains.newest_state(&folder))?;
+            let state = block_on(remains.newest_state(scratch.path()))?;
             write_line(&format!("state    {}", state.text))?;
             ensure_same_authority(&installed, &state.backup.keys.ca)?;
             (state.backup, state.is_last)
@@ -251,8 +256,6 @@ fn restore_first<'a>(
     }
     write_line(&format!("first    {}", first.machine.name))?;
     if options.dry_run {
-        let scratch = TempDir::with_prefix_in("dry-run-", &folder);
-        let scratch = scratch.with_context(|| format!("writing in {}", folder.display()))?;
         let (trial, store) = block_on(Trial::run(&backup, tables, scratch.path()))?;
         write_line(&trial.text(9))?;
         let check = if running == Running::Cluster {
@@ -347,7 +350,9 @@ fn running(
         return Ok(Running::NoQuorum);
     }
     let held = target.ask(async |servers: &RemoteMetadata| Ok(servers.held().await?));
-    let answers = held.is_ok();
+    if options.dry_run {
+        return Ok(held.map_or(Running::NoQuorum, |_| Running::Cluster));
+    }
     match (held.ok().flatten(), origin) {
         (Some(held), Origin::Backup(source)) if !source.may_mean(held.entry) => {}
         (Some(held), _) => {
@@ -359,13 +364,6 @@ fn running(
             return Ok(Running::Restored);
         }
         (None, _) => {}
-    }
-    if options.dry_run {
-        return Ok(if answers {
-            Running::Cluster
-        } else {
-            Running::NoQuorum
-        });
     }
     bail!(
         "a metadata server runs on {}. A restore gives up everything that was written after the backup; if you want \

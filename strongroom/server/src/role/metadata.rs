@@ -12,7 +12,7 @@
 use super::audit_sinks::{ArchiveConfig, ArchiveSink, S3TrailStore, SyslogConfig, SyslogSink};
 use super::metadata_args::MetadataArgs;
 use super::metadata_settings::{MetadataSettings, server_config};
-use super::retirement::{self, LastTrail};
+use super::retirement::{self, LastTrail, TrailKey};
 use crate::admin::OPERATORS;
 use crate::admin::name_cache::NameCache;
 use crate::admin::report::{HealthEndpoint, ReadyWhen, Report, member_addresses};
@@ -352,7 +352,12 @@ impl RunningMetadataServer {
         if self.replica.server().audit.is_trail_on_disks().await {
             LastTrail::OnDisks
         } else {
-            LastTrail::OnlyHere(self.storage)
+            let keyring = &self.replica.server().core.keyring;
+            LastTrail::OnlyHere(TrailKey::new(
+                self.storage,
+                keyring,
+                self.replica.node().id(),
+            ))
         }
     }
 }

@@ -7,47 +7,70 @@
 //! Nothing is erased unless `removed` names the server of `server.pem`. That certificate goes last, so the next start finishes
 //! what a crash has interrupted.
 //!
-//! Backups stay, and so does a trail that the data disks may lack. No key for them stays. The trail is packed first, because
-//! the cluster has the key of compact files, and only `slot` has that of the others.
+//! Backups stay, and so does a trail that the data disks may lack. No key on the machine opens them. The trail is packed
+//! first, because the cluster keeps the key of compact files. For a cluster that does not, and for damaged files, the server's
+//! storage key stays beside the trail, sealed under the ring key.
 
 use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
 use ca::Identity;
 use disk::EngineChoice;
 use host::files::{self, FileAccess};
 use host::runtime::block_on;
 use host::server_folder::{SET_ASIDE, ServerFolder};
 use metadata::server_secrets::ServerSecrets;
-use metadata::trail;
+use metadata::{Keyring, trail};
 use root_key::Patience;
-use seal::StorageKey;
+use seal::{RingKey, StorageKey};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use types::NodeId;
+use types::{ClusterId, NodeId};
+
+/// In the trail's folder.
+const SEALED_KEY: &str = "sealed-key";
 
 /// What a server knows that was running when it was removed.
 pub(super) enum LastTrail {
     OnDisks,
-    /// The disks may lack records, which are sealed under this key.
-    OnlyHere(StorageKey),
+    /// The disks may lack records.
+    OnlyHere(TrailKey),
+}
+
+/// The key of a server's trail.
+pub(super) struct TrailKey {
+    plain: StorageKey,
+    sealed: Bytes,
+}
+
+impl TrailKey {
+    pub(super) fn new(plain: StorageKey, keyring: &Keyring, node: NodeId) -> Self {
+        let sealed = keyring.seal_trail_key(node, &plain);
+        Self { plain, sealed }
+    }
 }
 
 /// Records durably that the cluster has removed this server. The caller holds the folder's lock.
 pub(super) fn mark(home: &ServerFolder, node: NodeId) -> Result<()> {
-    match owner(home)? {
-        Some(owner) => ensure!(
-            owner == node,
-            "{} holds {owner}, and not {node}; nothing was erased",
-            home.folder().display()
-        ),
-        None => ensure!(
-            home.removed_marker().exists(),
-            "{} is missing, so it is not known whether this is {node}; nothing was erased",
-            home.certificate().display()
-        ),
-    }
-    let marker = home.removed_marker();
-    files::write(&marker, node.number().as_bytes(), FileAccess::Public)
+    let (folder, marker) = (home.folder().display(), home.removed_marker());
+    let Some(owner) = owner(home)? else {
+        ensure!(
+            marker.exists(),
+            "{folder} has no certificate, so it is not known whether this is {node}; nothing was erased"
+        );
+        return Ok(());
+    };
+    ensure!(
+        owner.1 == node,
+        "{folder} holds {}, and not {node}; nothing was erased",
+        owner.1
+    );
+    files::write(&marker, marker_text(owner).as_bytes(), FileAccess::Public)
+}
+
+/// The first server of every cluster has the same number.
+fn marker_text((cluster, node): (ClusterId, NodeId)) -> String {
+    format!("{cluster} {}", node.number())
 }
 
 /// Whether the folder is that of a removed server.
@@ -57,10 +80,10 @@ pub(super) fn is_marked(home: &ServerFolder) -> Result<bool> {
         return Ok(false);
     }
     let marked = files::read_text(&marker)?;
-    if owner(home)?.is_none_or(|owner| owner.number() == marked) {
+    if owner(home)?.is_none_or(|owner| marker_text(owner) == marked) {
         return Ok(true);
     }
-    // A new server has joined in the folder.
+    // The folder has a new server.
     fs::remove_file(&marker).with_context(|| format!("removing {}", marker.display()))?;
     Ok(false)
 }
@@ -69,11 +92,11 @@ pub(super) fn is_marked(home: &ServerFolder) -> Result<bool> {
 pub(super) fn finish(home: &ServerFolder, backups: &Path, last: Option<LastTrail>) -> Result<()> {
     if owner(home)?.is_some() {
         match last {
-            Some(LastTrail::OnDisks) => remove(&home.audit())?,
+            Some(LastTrail::OnDisks) => remove(&home.audit(), &[backups])?,
             Some(LastTrail::OnlyHere(key)) => pack_trail(home, Some(key))?,
             None => pack_trail(home, None)?,
         }
-        erase(home)?;
+        erase(home, &[backups, &home.audit()])?;
     }
     eprintln!(
         "note: the metadata server in {} has left the cluster, and has erased its keys, rows, log and snapshots",
@@ -86,17 +109,17 @@ pub(super) fn finish(home: &ServerFolder, backups: &Path, last: Option<LastTrail
 }
 
 /// The server of the folder's certificate. `None`: there is no certificate.
-fn owner(home: &ServerFolder) -> Result<Option<NodeId>> {
+fn owner(home: &ServerFolder) -> Result<Option<(ClusterId, NodeId)>> {
     let file = home.certificate();
     if !file.try_exists()? {
         return Ok(None);
     }
-    let node = Identity::from_certificate(&files::read_certificate(&file)?)?.node;
-    let node = node.with_context(|| format!("{} is of no server", file.display()))?;
-    Ok(Some(node))
+    let identity = Identity::from_certificate(&files::read_certificate(&file)?)?;
+    let node = (identity.node).with_context(|| format!("{} is of no server", file.display()))?;
+    Ok(Some((identity.cluster, node)))
 }
 
-fn pack_trail(home: &ServerFolder, key: Option<StorageKey>) -> Result<()> {
+fn pack_trail(home: &ServerFolder, key: Option<TrailKey>) -> Result<()> {
     // Without `slot`, an earlier run has packed it.
     if !has_trail(home)? || !home.secrets().try_exists()? {
         return Ok(());
@@ -108,11 +131,20 @@ fn pack_trail(home: &ServerFolder, key: Option<StorageKey>) -> Result<()> {
             None => {
                 let files = root_key::open(home, Patience::Command).await?;
                 let owner = ServerSecrets::owner(&files.secrets)?;
-                ServerSecrets::open(&files, &*provider, owner.cluster, owner.node)?.storage
+                let secrets = ServerSecrets::open(&files, &*provider, owner.cluster, owner.node)?;
+                let newest = secrets.rings.iter().map(RingKey::version).max();
+                let keyring = Keyring::new(seal::provider::default(), secrets.rings);
+                keyring.use_version(newest.unwrap_or_default());
+                TrailKey::new(secrets.storage, &keyring, owner.node)
             }
         };
+        files::write(
+            &home.audit().join(SEALED_KEY),
+            &key.sealed,
+            FileAccess::Private,
+        )?;
         let folder = disk::open(&home.audit(), EngineChoice::Auto)?;
-        Ok(trail::pack_all(folder, provider, key).await?)
+        Ok(trail::pack_all(folder, provider, key.plain).await?)
     });
     packed.with_context(|| {
         format!(
@@ -123,7 +155,7 @@ fn pack_trail(home: &ServerFolder, key: Option<StorageKey>) -> Result<()> {
     })
 }
 
-fn erase(home: &ServerFolder) -> Result<()> {
+fn erase(home: &ServerFolder, kept: &[&Path]) -> Result<()> {
     // A half overwritten `slot` would look damaged.
     let slot = home.secrets().with_extension("erased");
     if home.secrets().try_exists()? {
@@ -143,25 +175,30 @@ fn erase(home: &ServerFolder) -> Result<()> {
     for key in keys {
         let overwritten = unless_missing(root_key::overwrite(&key));
         overwritten.with_context(|| format!("overwriting {}", key.display()))?;
-        remove(&key)?;
+        remove(&key, kept)?;
     }
     for part in [home.row_store(), home.log(), home.certificates()] {
-        remove(&part)?;
+        remove(&part, kept)?;
     }
-    remove(&home.certificate())
+    remove(&home.certificate(), kept)
 }
 
-/// Removes a file or a folder durably. A folder that is a link or a mount point is only emptied.
-fn remove(path: &Path) -> Result<()> {
+/// Removes a file or a folder durably. A folder that is a link or a mount point is only emptied, except for the
+/// `kept` folders, which may be on the same volume.
+fn remove(path: &Path, kept: &[&Path]) -> Result<()> {
+    let kept = Vec::from_iter(kept.iter().filter_map(|it| it.canonicalize().ok()));
     let removed = || -> io::Result<()> {
         if !path.is_dir() {
             return unless_missing(fs::remove_file(path));
         }
         for entry in entries(path)? {
-            if entry.is_dir() {
-                fs::remove_dir_all(&entry)?;
-            } else {
+            if !entry.is_dir() {
                 fs::remove_file(&entry)?;
+                continue;
+            }
+            let real = entry.canonicalize()?;
+            if !kept.iter().any(|kept| kept.starts_with(&real)) {
+                fs::remove_dir_all(&entry)?;
             }
         }
         fs::File::open(path)?.sync_all()?;

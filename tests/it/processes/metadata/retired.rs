@@ -104,6 +104,7 @@ async fn a_removed_server_erases_its_keys_and_rows() {
             let said = run_to_end(&cluster, home, &[]).unwrap();
             assert!(said.contains("/backups stays"), "{said}");
             assert_eq!(said.contains("/audit stays"), keeps_trail, "{said}");
+            assert_eq!(home.join("audit/sealed-key").exists(), keeps_trail);
         }
         let (backup, key) = (running.1.join("backups/kept"), cluster.first_recovery_key());
         let [backup, key, scratch] =
@@ -118,7 +119,7 @@ async fn a_removed_server_erases_its_keys_and_rows() {
 }
 
 /// A notice erases nothing if it comes from a gateway, names another server, or a quorum contradicts it. Neither does the
-/// marker or the number of another server. The next start finishes an erasure that was interrupted.
+/// marker of another cluster, or another server's number. The next start finishes an erasure that was interrupted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_confirmed_removal_erases() {
     let mut cluster = Joined::start("retired-not", 2, 1, 1).unwrap();
@@ -137,15 +138,23 @@ async fn only_a_confirmed_removal_erases() {
         cluster.metadata[1].1.stop().unwrap();
         let other = run_to_end(&cluster, &home, &["--removed", &first.to_string()]).unwrap_err();
         assert!(other.contains("nothing was erased"), "{other}");
-        fs::write(home.join("removed"), first.to_string()).unwrap();
+        let own = CertificateDer::from_pem_file(home.join("server.pem")).unwrap();
+        let of = Identity::from_certificate(&own).unwrap().cluster;
+        fs::write(home.join("removed"), format!("{} {id}", "0".repeat(32))).unwrap();
         cluster.metadata[1].1.start().unwrap();
         cluster.metadata[1].1.stop().unwrap();
         assert_eq!(secrets_in(&home), SECRETS);
 
-        fs::write(home.join("removed"), id.to_string()).unwrap();
+        // The backups share the log's volume.
+        let backups = home.join("log/backups");
+        fs::create_dir_all(backups.join("kept")).unwrap();
+        let line = format!("backups = {backups:?}");
+        cluster.configure("metadata-1", "metadata", &line).unwrap();
+        fs::write(home.join("removed"), format!("{of} {id}")).unwrap();
         fs::rename(home.join("slot"), home.join("slot.erased")).unwrap();
         run_to_end(&cluster, &home, &[]).unwrap();
-        assert_eq!(secrets_in(&home), [""; 0]);
-        assert!(!home.join("slot.erased").exists());
+        assert_eq!(secrets_in(&home), ["log"]);
+        assert_eq!(fs::read_dir(home.join("log")).unwrap().count(), 1);
+        assert!(backups.join("kept").is_dir() && !home.join("slot.erased").exists());
     });
 }
