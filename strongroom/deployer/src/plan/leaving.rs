@@ -28,12 +28,7 @@ impl Planner<'_> {
                     "{}: {folder} ({name}) still has {slots} slots to move; apply the file again once it has none",
                     machine.name
                 )),
-                (false, true, _) => self.plan.notes.push(format!(
-                    "{}: {folder} ({name}) is being drained, and the file does not say so. Add it to drain, or: strongroom \
-                     disk drain {number} --cancel",
-                    machine.name
-                )),
-                (false, false, _) => {}
+                (false, ..) => {}
             }
         }
         self.close_removed(machine, node, state);
