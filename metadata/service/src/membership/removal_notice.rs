@@ -2,7 +2,8 @@
 //!
 //! A removed server cannot ask, because the others refuse its certificate. So the leader calls it: once when it is removed,
 //! and again for a month, in case it was offline. A notice has the authentication of every call between metadata servers: a
-//! certificate, and the proof of the ring key.
+//! certificate, and the proof of the ring key. A member accepts it only once most other members refuse its certificate, so
+//! that one captured server cannot erase the others. Silence confirms nothing.
 //!
 //! The servers from before a restore get no notice. One of them may have a newer state than the restored one.
 
@@ -10,15 +11,14 @@ use super::Registrar;
 use ca::{Identity, Role};
 use futures::future::join_all;
 use jobs::{Failure, Job, Outcome, Turn};
-use messages::admin::{ServerInfo, ServerRole};
+use messages::admin::{MetadataMember, ServerInfo, ServerRole};
 use messages::metadata::{MetadataError, WallTime};
-use metadata_core::peer_calls::REMOVAL_PATH;
+use metadata_core::peer_calls::{JOBS_PATH, REMOVAL_PATH};
 use metadata_core::rows::read_servers;
-use metadata_state::tables::NODES;
 use rpc::{AddressBook, Channel, StatusCode};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use types::lifecycle::DAY_MS;
 use types::{HostAddress, NodeId, codec};
 
@@ -27,8 +27,11 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(20);
 /// After this time, the address probably belongs to another machine.
 const REPEATED_FOR_MS: u64 = 30 * DAY_MS;
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a server that gets a notice tries to read from the cluster.
-const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a server that gets a notice asks the other members, and how often.
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(2500);
+const CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
+/// The alert with which TLS refuses a genuine certificate. A failed call has only its text.
+const TLS_ACCESS_DENIED: &str = "alert: AccessDenied";
 
 /// Repeats the notices.
 pub(super) struct RemovalNotices;
@@ -88,22 +91,40 @@ impl Registrar {
     /// Accepts another metadata server's notice that `node` is removed.
     ///
     /// # Errors
-    /// When the notice is for another server, or a quorum contradicts it.
+    /// When the notice is for another server, or the other members do not confirm it.
     pub(crate) async fn accept_removal(&self, node: NodeId) -> Result<(), MetadataError> {
         let refusal = |why: &str| Err(MetadataError::MembersUnchanged(why.to_owned()));
         if node != self.node().id() {
             return refusal("this is another server");
         }
-        // One captured server must not be able to erase the others.
-        let row = self.server().read(move |store| NODES.get(store, &node));
-        if let Ok(Ok(row)) = timeout(READ_TIMEOUT, row).await
-            && row.is_none_or(|row| row.removed.is_none())
-        {
-            tracing::error!("a metadata server claims falsely that this one is removed");
-            return refusal("the cluster has not removed this server");
+        let mut others = self.node().members();
+        others.retain(|member| member.node != node);
+        let refuses = |member| timeout(CONFIRM_TIMEOUT, self.refused_by(member));
+        let refusals = join_all(others.iter().map(refuses).collect::<Vec<_>>()).await;
+        let confirmed = refusals.iter().filter(|it| it.is_ok()).count();
+        // A server that was never added knows no members, and has no rows.
+        let is_confirmed = self.node().members().is_empty() || 2 * confirmed > others.len();
+        if !is_confirmed {
+            tracing::warn!(
+                "a notice says that this server is removed, but too few members confirm it"
+            );
+            return refusal("too few members confirm that this server is removed");
         }
         self.is_removed.send_replace(true);
         Ok(())
+    }
+
+    /// Returns once a member refuses this server's certificate.
+    async fn refused_by(&self, member: &MetadataMember) {
+        loop {
+            if let Some(peer) = self.node().channel_to(member.node, &member.address)
+                && let Err(why) = peer.call(JOBS_PATH, Vec::new(), CONFIRM_TIMEOUT).await
+                && why.contains(TLS_ACCESS_DENIED)
+            {
+                return;
+            }
+            sleep(CONFIRM_INTERVAL).await;
+        }
     }
 }
 

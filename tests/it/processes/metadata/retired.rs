@@ -85,6 +85,9 @@ async fn a_removed_server_erases_its_keys_and_rows() {
             .unwrap();
         assert_eq!(secrets_in(&running.1), SECRETS, "it may be added again");
         cluster.command(&["server", "rm", &running.0]).unwrap();
+        wait_until("it has erased itself", SOON, || {
+            secrets_in(&running.1).is_empty()
+        });
         cluster.metadata[2].1.stop().unwrap();
 
         cluster
@@ -118,7 +121,7 @@ async fn a_removed_server_erases_its_keys_and_rows() {
     read.unwrap();
 }
 
-/// A notice erases nothing if it comes from a gateway, names another server, or a quorum contradicts it. Neither does the
+/// A notice erases nothing if it comes from a gateway, names another server, or the members do not confirm it. Neither does the
 /// marker of another cluster, or another server's number. The next start finishes an erasure that was interrupted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_confirmed_removal_erases() {
