@@ -12,7 +12,6 @@ mod warnings;
 pub(crate) use commands::{CommandTemplates, fill, fill_named};
 pub(crate) use machine::{Machine, ports};
 
-use super::server_config::ConfigKey;
 use super::toml_reader::{Lined, Mistake, TomlReader};
 use load_balancer::LoadBalancer;
 use messages::admin::ServerRole;
@@ -24,6 +23,9 @@ use toml::de::DeValue;
 use types::Profile;
 use types::cluster_settings::{Setting, SettingValue, SettingValues};
 use warnings::warnings;
+
+/// A key of a server's configuration, and the value that it must have. `None`: the server must not have the key.
+pub(crate) type ConfigKey = (&'static str, Option<toml::Value>);
 
 /// The roles in the order in which their servers are made and restarted.
 pub(crate) const ROLES: [ServerRole; 3] = [

@@ -4,7 +4,6 @@ use super::description::ClusterDescription;
 use super::remote::{Server, on_each, servers_of};
 use super::root_key;
 use super::server_config::FoundConfig;
-use super::state::ClusterState;
 use anyhow::{Context, Result};
 use messages::admin::ServerRole;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,19 +31,20 @@ pub(crate) struct ServerFiles {
     pub(crate) lacks_root_key: bool,
 }
 
+/// `node_of` gives the id of a server that the cluster has.
 pub(super) fn inspect(
     wanted: &ClusterDescription,
-    state: &ClusterState,
+    node_of: impl Fn(Server<'_>) -> Option<NodeId> + Sync,
 ) -> Result<BTreeMap<NodeId, Inspection>> {
     let mut servers = servers_of(wanted);
     servers.retain(|server| !server.machine.leaving);
     let found = on_each(&servers, |server| {
-        let Some(known) = state.find(server.machine, server.role) else {
+        let Some(node) = node_of(server) else {
             return Ok(None);
         };
         let found = look(server, wanted);
         let found = found.unwrap_or_else(|error| Inspection::Unknown(error.to_string()));
-        Ok(Some((known.node, found)))
+        Ok(Some((node, found)))
     })?;
     Ok(found.into_iter().flatten().collect())
 }

@@ -289,7 +289,9 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
         take_back::refuse_lost_servers(wanted, state, target.cluster_id()?)?;
         // Those steps change the files of servers.
         if first.is_empty() {
-            state.inspections = inspection::inspect(wanted, state)?;
+            state.inspections = inspection::inspect(wanted, |server| {
+                Some(state.find(server.machine, server.role)?.node)
+            })?;
         }
     }
     let mut plan = plan::plan(wanted, state.as_ref());

@@ -3,21 +3,18 @@
 //! A server reads the file when it starts. So a marker lies beside it from a change until the restart, and an
 //! interrupted run is finished by the next one.
 
-use super::description::ports;
+use super::description::{ConfigKey, ports};
 use super::remote::Server;
 use super::steps::quoted;
 use anyhow::{Context, Result};
 use messages::admin::ServerRole;
 use std::net::SocketAddr;
-use toml::{Table, Value};
+use toml::Table;
 use types::HostAddress;
 
 /// A login script may print lines before this one.
 const BEGINNING: &str = "# configuration\n";
 const UNAPPLIED: &str = "# unapplied\n";
-
-/// A key, and the value that it must have. `None`: the file must not have the key.
-pub(crate) type ConfigKey = (&'static str, Option<Value>);
 
 /// What a machine has.
 #[derive(Clone, Debug, Default)]

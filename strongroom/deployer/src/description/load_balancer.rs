@@ -1,7 +1,7 @@
 //! Reads the table `[load_balancer]`.
 
+use super::ConfigKey;
 use crate::description::Machine;
-use crate::server_config::ConfigKey;
 use crate::toml_reader::{Lined, TomlReader};
 use gateway::{ProxyMode, ProxyNetwork};
 use messages::admin::ServerRole;

@@ -6,12 +6,12 @@
 
 use super::planner::Planner;
 use crate::certificates;
+use crate::description::ConfigKey;
 use crate::description::{ClusterDescription, Machine, ports};
 use crate::inspection::{Inspection, ServerFiles};
 use crate::refusal::Refusal;
 use crate::remote::Server;
 use crate::root_key;
-use crate::server_config::ConfigKey;
 use crate::state::ClusterState;
 use crate::steps::{Action, Input, Step};
 use messages::admin::ServerRole::{self, Gateway, Metadata, Storage};

@@ -1,10 +1,10 @@
 //! Collects the steps of a plan.
 
+use crate::description::ConfigKey;
 use crate::description::metadata_setup::MetadataSetup;
 use crate::description::{CommandTemplates, Machine};
 use crate::refusal::Refusal;
 use crate::remote::Server;
-use crate::server_config::ConfigKey;
 use crate::steps::{Action, Input, Step};
 use messages::admin::ServerRole;
 use std::collections::BTreeMap;
