@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import pytest
 import torch
 
@@ -13,21 +15,21 @@ pytestmark = pytest.mark.skipif(not torch.cuda.is_available(), reason="needs a G
 class Numbers(list[int]):
     fingerprint = "numbers"
 
-    def read(self, indexes):
+    def read(self, indexes: Sequence[int]) -> list[int]:
         return [self[index] for index in indexes]
 
 
-def test_the_default_device_may_be_a_gpu():
+def test_the_default_device_may_be_a_gpu() -> None:
     loader = DataLoader(StreamingDataset(Numbers(range(8)), 2))
     with torch.device("cuda"):
         assert sorted(torch.cat(list(loader)).tolist()) == list(range(8))
 
 
-def test_an_augmentation_on_the_gpu_resumes_and_leaves_the_training_alone():
-    def augment(number):
+def test_an_augmentation_on_the_gpu_resumes_and_leaves_the_training_alone() -> None:
+    def augment(number: int) -> torch.Tensor:
         return number + torch.rand((), device="cuda")
 
-    def loader():
+    def loader() -> DataLoader:
         return DataLoader(StreamingDataset(Numbers(range(8)), 2, augment, seed=1))
 
     before = torch.cuda.get_rng_state()
