@@ -62,6 +62,14 @@ def test_a_class_gets_only_what_it_needs(
     assert from_pretrained(kind, ADDRESS, **options) == {*SMALL, *weights}
 
 
+def test_a_variant_is_loaded_without_the_shards_of_ranks(store: Store) -> None:
+    shard = "shard-00001-model-00001-of-00001.safetensors"
+    for file in (shard, *HALF):
+        store.put("runs", f"a/{file}", b"{}")
+    assert from_pretrained(Pipeline, ADDRESS, variant="fp16") == set(HALF)
+    assert shard in from_pretrained(Pipeline, ADDRESS)
+
+
 @pytest.mark.parametrize(("name", "module"), [("Own", "transformers.a"), ("ActionTokenizer", "a")])
 def test_a_class_of_the_program_gets_the_weights_that_it_has_saved(
     store: Store, name: str, module: str

@@ -45,9 +45,12 @@ def _outdated_beside(old: set[str], new: set[str]) -> set[str]:
             same |= {weights[0], f"{model.removeprefix('pytorch_')}{variant}.safetensors"}
     found = {name for name in old if unsharded(name) in same}
     if has_whole_model(new):
-        found |= (old & ADAPTER) | set(filter(RANK_SHARD.fullmatch, old))
+        found |= old & ADAPTER
+    # The shards of ranks have no variant, so they stay beside one, as `model.safetensors` does.
+    if any(RANK_SHARD.fullmatch(it) or _is_without_variant(it) for it in new):
+        found |= set(filter(RANK_SHARD.fullmatch, old))
     if any(map(RANK_SHARD.fullmatch, new)):
-        found |= set(filter(_is_whole, old))
+        found |= set(filter(_is_without_variant, old))
     if "tokenizer_config.json" in new:
         found |= old & TOKENIZER
         # The template may be the processor's.
@@ -58,6 +61,10 @@ def _outdated_beside(old: set[str], new: set[str]) -> set[str]:
 
 def _is_whole(name: str) -> bool:
     return bool(WEIGHTS.fullmatch(unsharded(name)) and WHOLE.fullmatch(unsharded(name)))
+
+
+def _is_without_variant(name: str) -> bool:
+    return unsharded(name) in ("model.safetensors", "pytorch_model.bin")
 
 
 def _by_folder(names: Iterable[str]) -> defaultdict[PurePosixPath, set[str]]:

@@ -56,6 +56,10 @@ def needed(model_class: Any, names: Collection[str], options: Mapping[str, Any])
     else:
         # A pipeline has its models in subfolders, and so may a model that brings its own code.
         weights = {it for it in weights if top in it.parents}
+    if variant := options.get("variant"):
+        # The shards of ranks would be loaded in place of the variant.
+        folders = {it.parent for it in weights if f".{variant}." in unsharded(it.name)}
+        weights -= {it for it in weights if it.parent in folders and RANK_SHARD.fullmatch(it.name)}
     return set(map(str, files | _in_one_format(weights, options)))
 
 
