@@ -55,7 +55,7 @@ pub enum Balancing {
     Always,
 }
 
-/// Random numbers for decisions. They need not be unpredictable.
+/// Random numbers for decisions, and for upload ids, which nobody may predict. Only tests replace the system's source.
 #[derive(Clone)]
 pub struct RandomSource(Arc<dyn Fn() -> u64 + Send + Sync>);
 

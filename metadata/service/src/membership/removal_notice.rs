@@ -3,7 +3,7 @@
 //! A removed server cannot ask, because the others refuse its certificate. So the leader calls it: once when it is removed,
 //! and again for a month, in case it was offline. A notice has the authentication of every call between metadata servers: a
 //! certificate, and the proof of the ring key. A member accepts it only once most other members refuse its certificate, so
-//! that one captured server cannot erase the others. Silence confirms nothing.
+//! that a mistaken leader cannot erase it. Silence confirms nothing. A captured server could forge the membership too.
 //!
 //! The servers from before a restore get no notice. One of them may have a newer state than the restored one.
 
