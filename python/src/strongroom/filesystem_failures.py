@@ -7,9 +7,11 @@ method here replaces one that catches more. `tests/extras/test_failing_filesyste
 
 from __future__ import annotations
 
+import errno
 import traceback
 from collections.abc import AsyncIterator, Iterable
 from contextlib import suppress
+from http import HTTPStatus
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -18,6 +20,7 @@ from fsspec.mapping import FSMap
 from s3fs import S3File, S3FileSystem
 from s3fs.errors import translate_boto_error
 
+from strongroom.filesystem_writes import WrittenFile
 from strongroom.outage import status
 
 NO_SUCH_BYTES = (410, 416)
@@ -28,7 +31,16 @@ class StrictFileSystem(S3FileSystem):
     """s3fs binds some blocking methods to its own coroutines, so those are bound again here."""
 
     async def _call_s3(self, method: str, *more: Any, **request: Any) -> Any:
-        answer = await super()._call_s3(method, *more, **request)
+        try:
+            answer = await super()._call_s3(method, *more, **request)
+        except OSError as error:
+            if (
+                request.get("IfNoneMatch") == "*"
+                and _status(error) == HTTPStatus.PRECONDITION_FAILED
+            ):
+                path = f"{request.get('Bucket')}/{request.get('Key')}"
+                raise FileExistsError(errno.EEXIST, "the object exists", path) from error.__cause__
+            raise
         if method == "delete_objects" and (refused := answer.get("Errors")):
             first = refused[0]
             text = (
@@ -131,7 +143,7 @@ class StrictFileSystem(S3FileSystem):
 
     def _open(self, *arguments: Any, **options: Any) -> Any:
         try:
-            return super()._open(*arguments, **options)
+            opened = super()._open(*arguments, **options)
         except BaseException as error:
             # To append, the constructor reads the object. If that fails, the garbage collector
             # would close the unfinished file, and so replace the object with an empty one.
@@ -139,6 +151,7 @@ class StrictFileSystem(S3FileSystem):
                 if isinstance(file := frame.f_locals.get("self"), S3File):
                     file.closed = True
             raise
+        return WrittenFile.of(opened) if opened.writable() else opened
 
     def get_mapper(self, root: str = "", *more: Any, **options: Any) -> FSMap:
         return _StrictMap(root, self, *more, **options)
@@ -169,9 +182,12 @@ def _raise_failure(results: Iterable[Any]) -> None:
 
 
 def _is_absence(error: BaseException) -> bool:
-    cause = error.__cause__
-    has_no_bytes = isinstance(cause, ClientError) and status(cause) in NO_SUCH_BYTES
-    return has_no_bytes or isinstance(error, FileNotFoundError)
+    return _status(error) in NO_SUCH_BYTES or isinstance(error, FileNotFoundError)
+
+
+def _status(error: BaseException) -> int | None:
+    """The HTTP status of the request that has failed."""
+    return status(error.__cause__) if isinstance(error.__cause__, ClientError) else None
 
 
 def _operation(error: OSError) -> str | None:

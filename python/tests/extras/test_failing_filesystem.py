@@ -10,6 +10,7 @@ import inspect
 import pickle
 import shutil
 import threading
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -254,6 +255,93 @@ def test_a_failed_append_leaves_the_object(store, files, method):
     del failure
     gc.collect()
     assert store.objects == OBJECTS
+
+
+LARGE = 5 << 20
+"""With this block size, so many bytes begin a multipart upload."""
+
+
+@pytest.mark.parametrize("body", [b"", b"new"])
+def test_an_exclusive_write_leaves_an_object(store, files, body):
+    def create(path):
+        with files.open(path, "xb") as file:
+            file.write(body)
+
+    for write in (create, partial(files.pipe_file, data=body, mode="create")):
+        with pytest.raises(FileExistsError, match=FILE):
+            write(FILE)
+    create(NEW)
+    assert store.objects == OBJECTS | {NEW: body}
+
+
+@pytest.mark.parametrize("error", [FileExistsError, KeyboardInterrupt])
+def test_a_failed_write_aborts_its_upload(store, files, error):
+    methods = []
+
+    def refuse_completion(method, target):
+        if "uploadId" in target:
+            methods.append(method)
+            return (412, "PreconditionFailed") if method == "POST" else None
+
+    store.intercept = refuse_completion
+    with pytest.raises(error), files.open(FILE, "xb", block_size=LARGE) as file:
+        file.write(bytes(LARGE))
+        if error is KeyboardInterrupt:
+            raise error
+    assert methods == ["PUT", *["POST"] * (error is FileExistsError), "DELETE"]
+
+
+@pytest.mark.parametrize("mode", ["wb", "ab", "w"])
+@pytest.mark.parametrize("compression", [None, "gzip"])
+@pytest.mark.parametrize("is_wrapped", [False, True])
+def test_an_exception_in_a_with_block_leaves_the_object(
+    store, files, mode, compression, is_wrapped
+):
+    opened = partial(fsspec.core.OpenFile, files) if is_wrapped else files.open
+    with pytest.raises(ZeroDivisionError), opened(FILE, mode, compression=compression) as file:
+        file.write(b"half" if "b" in mode else "half")
+        raise ZeroDivisionError
+    del file
+    gc.collect()
+    assert store.objects == OBJECTS
+
+
+def test_a_transaction_stores_no_failed_file(store, files):
+    with files.transaction, suppress(ZeroDivisionError), files.open(FILE, "wb") as file:
+        file.write(b"half")
+        raise ZeroDivisionError
+    assert store.objects == OBJECTS
+
+
+def test_files_about_an_error_are_stored(store, files):
+    @contextmanager
+    def reporting():
+        try:
+            yield
+        finally:
+            written(files, "wb")
+
+    log = files.open(NEW, "wb")
+    try:
+        with reporting():
+            raise ZeroDivisionError
+    except ZeroDivisionError:
+        log.write(b"failed")
+        log.close()
+    assert store.objects == OBJECTS | {FILE: b"more", NEW: b"failed"}
+
+
+def test_a_closed_generator_stores_its_file(store, files):
+    def sink():
+        with files.open(NEW, "wb") as file:
+            while True:
+                file.write((yield))
+
+    lines = sink()
+    next(lines)
+    lines.send(b"line")
+    lines.close()
+    assert store.objects[NEW] == b"line"
 
 
 def test_a_key_that_is_not_deleted_is_an_error(store, files, monkeypatch):
