@@ -45,7 +45,10 @@ def test_the_one_just_saved_is_the_newest(store: Store, s3: Client, batches: boo
         ("epoch-3 best-epoch-1", "epoch-3"),
         ("300 best-100", "300"),
         ("best-300 step-300 step-250", "best-300"),
+        ("lr-1-step-300 lr-2-step-100", "lr-1-step-300"),
+        ("resnet50-300 resnet18-100", "resnet50-300"),
         ("step-300 best-300", None),
+        ("run-1-save-300 run-1-save-250", None),
         ("best-100 epoch=2-step=300", None),
         ("step-300 step-50 best-100", None),
         ("step-300 last", None),
@@ -71,10 +74,45 @@ def test_a_chosen_series_keeps_the_order_of_its_saves(store: Store, s3: Client) 
     assert latest(RUN, series="step", client=s3) is None
     for name in ("step-300", "step-250", "best-900"):
         save(store, s3, name)
-    for series in ("step", "step-", "step-1"):
+    for series in ("step", "step-"):
         assert latest(RUN, series=series, client=s3) == f"{RUN}/step-250"
     with pytest.raises(ValueError, match="no checkpoint of the series 'steps'"):
         latest(RUN, series="steps", client=s3)
+
+
+@pytest.mark.parametrize(
+    ("series", "own", "other"),
+    [
+        ("lr-1-step", "lr-1-step-300", "lr-2-step-100"),
+        ("lr=0.1_step=", "lr=0.1_step=100", "lr=0.01_step=300"),
+        ("lr-1e-3-step", "lr-1e-3-step-100", "lr-1e3-step-100"),
+        ("fold-1-epoch-step", "fold-1-epoch=2-step=300", "fold-2-epoch=2-step=300"),
+        ("llama-8b", "llama-8b-100", "llama-70b-100"),
+        ("resnet50", "resnet50-100", "resnet-100"),
+    ],
+)
+def test_numbers_before_the_step_distinguish_series(
+    store: Store, s3: Client, series: str, own: str, other: str
+) -> None:
+    for name in (own, other):
+        save(store, s3, name, keep=1)
+    assert latest(RUN, series=series, client=s3) == f"{RUN}/{own}"
+
+
+@pytest.mark.parametrize(
+    ("series", "other"),
+    [
+        ("lr-1-step", "lr-2-step-100"),
+        ("step-seed-1", "step-100-seed-2"),
+        ("run-1-save", "run-2-save-100"),
+    ],
+)
+def test_no_number_of_a_series_is_ignored(
+    store: Store, s3: Client, series: str, other: str
+) -> None:
+    save(store, s3, other)
+    with pytest.raises(ValueError, match="no checkpoint of the series"):
+        latest(RUN, series=series, client=s3)
 
 
 def test_a_series_counts_with_its_whole_checkpoints(store: Store, s3: Client) -> None:

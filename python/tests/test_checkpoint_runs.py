@@ -182,4 +182,6 @@ def test_no_history_loses_a_checkpoint_of_another_run(store: Store, s3: Client, 
                     del exists[expired]
         visible = {path.split("/")[2] for path in store.objects if path.endswith("/.metadata")}
         assert visible == set(map(name_of, exists))
-        assert latest(RUN, client=s3) == (f"{RUN}/{name_of(max(exists))}" if exists else None)
+        own = [number for number, (name, _) in exists.items() if name == job.name]
+        if own:
+            assert latest(RUN, series=job.name, client=s3) == f"{RUN}/{name_of(max(own))}"

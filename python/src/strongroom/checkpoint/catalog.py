@@ -44,7 +44,8 @@ def latest(run: str, *, series: str | None = None, client: Client | None = None)
     """The complete checkpoint in `s3://BUCKET/RUN` that was saved last.
 
     If another series has a higher step, as `step-300` beside a later `best-100`, this raises.
-    `series="step"` then chooses among `step-100`, `step-200` and so on.
+    `series="step"` then chooses among `step-100`, `step-200` and so on. A series is named like its
+    checkpoints, without the step and later numbers: `lr-1-step` for `lr-1-step-300`.
 
     A checkpoint that lacks data, as an interrupted copy does, is passed over with a warning.
     `None` means that the run has no checkpoint at all. If all are damaged, or lie deeper in the
@@ -52,10 +53,10 @@ def latest(run: str, *, series: str | None = None, client: Client | None = None)
     """
     client, folder = client or Client(), locate(run)
     client.expect_store()
-    wanted = None if series is None else retention.series_name(series)
+    wanted = None if series is None else lineage.normalized(series)
 
     def is_wanted(place: Location) -> bool:
-        return wanted in (None, retention.series_name(place.name))
+        return wanted in (None, lineage.series_name(place))
 
     places = list(filter(is_wanted, folders(client, folder)))
     found = survey(client, places)
@@ -89,7 +90,7 @@ def latest(run: str, *, series: str | None = None, client: Client | None = None)
             if not is_wanted(misplaced):
                 raise ValueError(
                     f"{folder} has no checkpoint of the series {series!r}, but has {misplaced}. "
-                    f"To resume from it, pass series={retention.series_name(misplaced.name)!r}"
+                    f"To resume from it, pass series={lineage.series_name(misplaced)!r}"
                 )
             # The run has published its first checkpoint just now.
             return str(misplaced)
@@ -292,10 +293,10 @@ def _check_no_series_ahead(
     client: Client, newest: Checkpoint, older: list[Checkpoint]
 ) -> list[str]:
     """Each other series counts with its last whole save. Returns what is wrong with later ones."""
-    own = retention.series_name(newest.place.name)
+    own = lineage.series_name(newest.place)
     by_series = defaultdict(list)
     for each in older:
-        by_series[retention.series_name(each.place.name)].append(each)
+        by_series[lineage.series_name(each.place)].append(each)
     faults: list[str] = []
     for name, saves in by_series.items():
         if name == own or not any(lineage.is_ahead(each.place, newest.place) for each in saves):
@@ -351,7 +352,7 @@ def _newer_nested(
         if not lineage.progress(other).step:
             continue
         for place, uploaded in _nested(client, other):
-            if has_begun and retention.series(place) == retention.series(newest.place):
+            if has_begun and retention.pattern(place) == retention.pattern(newest.place):
                 break
             part = place.key[len(other.prefix) :]
             if not part or stored(client, newest.place / part / METADATA):

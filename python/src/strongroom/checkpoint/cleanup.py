@@ -1,7 +1,7 @@
 """Deletes what a whole new checkpoint has made unnecessary.
 
 That is the data of earlier saves in its place and, with `keep=`, the expired checkpoints of its
-own run, and what failed saves left in its series. Three rules hold for all of it:
+own run, and what failed saves left under names of its pattern. Three rules hold for all of it:
 
 - Only files that a `Writer` made are deleted.
 - No file is deleted that a `.metadata` in the folder names. So a `.metadata` goes before its data.
@@ -86,7 +86,9 @@ class _Sweep:
         self._places = {saved.place}
         """Where something may be deleted."""
         if keep is not None:
-            self._places |= {place for place in beside if retention.same_series(place, saved.place)}
+            self._places |= {
+                place for place in beside if retention.same_pattern(place, saved.place)
+            }
         found = catalog.survey(client, beside)
         self._unreadable = set(found.unreadable)
         self._named: dict[Checkpoint, Files] = {}
@@ -213,13 +215,13 @@ def delete(client: Client, files: list[Location]) -> None:
 
 def _abort_uploads(client: Client, place: Location, long_ago: datetime) -> None:
     """A process that was killed leaves an upload that no listing of objects shows."""
-    request = {"Bucket": place.bucket, "Prefix": place.parent.prefix + retention.series(place)[0]}
+    request = {"Bucket": place.bucket, "Prefix": place.parent.prefix + retention.pattern(place)[0]}
     while True:
         page = client.call("list_multipart_uploads", **request)
         for upload in page.get("Uploads", ()):
             file = Location(place.bucket, upload["Key"])
             of = attempt(file).parent
-            ours = retention.same_series(of, place) and retention.is_data_file([of], file)
+            ours = retention.same_pattern(of, place) and retention.is_data_file([of], file)
             if ours and upload["Initiated"] < long_ago:
                 client.call("abort_multipart_upload", **file.request, UploadId=upload["UploadId"])
         if not page.get("IsTruncated"):

@@ -62,15 +62,15 @@ def begin(client: Client, place: Location, process: lineage.Process, *, overwrit
             highest = max(highest, head.sequence)
         elif head is not None:
             knows_all = False
-            if isinstance(head, MissingItemError) and retention.same_series(other, place):
+            if isinstance(head, MissingItemError) and retention.same_pattern(other, place):
                 _warn_of_order(place, str(head))
     # A batch calls a `.metadata` missing if the caller may not read it.
-    if any(retention.same_series(other, place) for other in set(places) - {place, *heads}):
+    if any(retention.same_pattern(other, place) for other in set(places) - {place, *heads}):
         knows_all = False
     related = {
         other: head
         for other, head in heads.items()
-        if isinstance(head, Head) and lineage.same_run_name(other, place)
+        if isinstance(head, Head) and lineage.same_series(other, place)
     }
     origin = lineage.origin(process, place, catalog.stamps(client, related))
     # Sequences count up from 1 or from an earlier time, so the time exceeds those that are unread.
@@ -135,7 +135,7 @@ def conclude(client: Client, prepared: Prepared, keep: int | None, abandoned: ti
 def _is_outdated(client: Client, saved: Checkpoint) -> bool:
     """Whether there is a newer save that may have replaced or deleted this one already."""
     found = catalog.survey(client, catalog.beside(client, saved.place)).checkpoints
-    same = [each for each in found if retention.same_series(each.place, saved.place)]
+    same = [each for each in found if retention.same_pattern(each.place, saved.place)]
     return saved not in same and retention.ordered([saved, *same])[0] != saved
 
 

@@ -5,8 +5,8 @@ another process. So the process only has a name and remembers its loads. All els
 save reads it from the folder. A checkpoint is the run's own if all three hold:
 
 - This process has saved it, or has loaded it or a descendant of it from the same folder.
-- Its name begins like that of the save, up to the step. `lr-1-step-9` and `lr-2-step-9` are two
-  runs, even if one process saves both, or one is a fork of the other.
+- It is in the same series: the names differ only in the step and in later numbers. `lr-1-step-9`
+  and `lr-2-step-9` are two runs, even if one process saves both, or one is a fork of the other.
 - It is in the same line. A save continues the line of the last save or of a load since then, but
   only with a higher step. Otherwise the run has begun again, and so does a new line.
 
@@ -33,6 +33,8 @@ _DATE = re.compile(r"(?<![0-9])20[0-9]{2}([-_]?)[01][0-9]\1[0-3][0-9]")
 _MODEL_AND_STEP = re.compile(r"[a-z]+[0-9]+[-_][0-9]+", re.IGNORECASE)
 """As in `resnet50-100`."""
 _NUMBER = re.compile(r"[0-9]+(\.[0-9]+)?")
+_WORD = re.compile(r"[^\W\d_]+")
+_SEPARATOR = re.compile(r"[_= ]")
 
 
 class Load(NamedTuple):
@@ -105,12 +107,26 @@ def _plain_step(place: Location) -> tuple[int, ...]:
     return progress(Location("", place.name[steps[-1].start() :]) if steps else place).step
 
 
-def same_run_name(one: Location, other: Location) -> bool:
-    return retention.same_series(one, other) and progress(one).run == progress(other).run
+def same_series(one: Location, other: Location) -> bool:
+    return retention.same_pattern(one, other) and progress(one).run == progress(other).run
+
+
+def series_name(place: Location) -> str:
+    """The name without the step and later numbers: `lr-1-step` for `lr-1-step-300`, `epoch-step`
+    for `epoch=1-step=100`. If the step is not clear, no number is part of it.
+    """
+    run, _, is_clear = progress(place)
+    before = run if is_clear else ""
+    return normalized("-".join([normalized(before), *_WORD.findall(place.name[len(before) :])]))
+
+
+def normalized(series: str) -> str:
+    """A program may write `lr=1_step=` for the series `lr-1-step`."""
+    return _SEPARATOR.sub("-", series).strip("-.")
 
 
 def origin(process: Process, place: Location, stamps: Mapping[Checkpoint, Stamp]) -> Origin:
-    """Of a new save. `stamps` are those of the checkpoints with the same run name."""
+    """Of a new save. `stamps` are those of the checkpoints of the same series."""
     loads = [each for each in process.loads.copy().values() if each.place.parent == place.parent]
     newest_first = retention.ordered(stamps)
     last = next((each for each in newest_first if stamps[each].process == process.name), None)
@@ -121,7 +137,7 @@ def origin(process: Process, place: Location, stamps: Mapping[Checkpoint, Stamp]
         for load in loads:
             if last and load.number <= stamps[last].loads:
                 continue
-            if same_run_name(load.place, place):
+            if same_series(load.place, place):
                 yield load.place, load.line
                 continue
             # A run that resumes from `best` also continues its series `step-N`.
@@ -141,7 +157,7 @@ def origin(process: Process, place: Location, stamps: Mapping[Checkpoint, Stamp]
 
 
 def is_own(saved: Location, of_saved: Origin, other: Checkpoint, stamp: Stamp) -> bool:
-    if stamp.line != of_saved.stamp.line or not same_run_name(other.place, saved):
+    if stamp.line != of_saved.stamp.line or not same_series(other.place, saved):
         return False
     return stamp.process == of_saved.stamp.process or _is_ancestor(other, stamp, of_saved.ancestors)
 

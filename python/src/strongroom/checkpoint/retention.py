@@ -5,8 +5,8 @@ that had returned when it began, whatever their names and dates are. Saves that 
 same number; then their names decide. A save that may not have read all numbers draws at least the
 time in nanoseconds.
 
-`keep=` applies to a series: the checkpoints whose names differ only in their numbers. `lineage`
-says which of them belong to the run that saves.
+Names that differ only in their numbers have the same pattern. `lineage` divides a pattern into
+series, and says which checkpoints belong to the run that saves.
 """
 
 from __future__ import annotations
@@ -20,7 +20,6 @@ from strongroom.checkpoint.location import DATA, METADATA, Location
 from strongroom.checkpoint.metadata_file import Files, Head
 
 _NUMBER = re.compile(r"([0-9]+)")
-_WORD = re.compile(r"[^\W\d_]+")
 
 
 class Stored(NamedTuple):
@@ -41,34 +40,29 @@ class Checkpoint(NamedTuple):
     """Its `.metadata`, if it has no head."""
 
 
-def series(place: Location) -> tuple[str, ...]:
+def pattern(place: Location) -> tuple[str, ...]:
     """The name without its numbers."""
     return tuple(_NUMBER.split(place.name)[::2])
 
 
-def series_name(name: str) -> str:
-    """As a program names a series: `step` for `step-100`, `epoch-step` for `epoch=1-step=100`."""
-    return "-".join(_WORD.findall(name))
-
-
-def same_series(one: Location, other: Location) -> bool:
-    return one.parent == other.parent and series(one) == series(other)
+def same_pattern(one: Location, other: Location) -> bool:
+    return one.parent == other.parent and pattern(one) == pattern(other)
 
 
 def ordered(checkpoints: Collection[Checkpoint]) -> list[Checkpoint]:
     """Newest first. Checkpoints without a sequence are older than all others.
 
-    Among those, the numbers in the names order a series, because a copy has new dates. Only the
-    dates can order different series.
+    Among those, the numbers in the names order a pattern, because a copy has new dates. Only the
+    dates can order different patterns.
     """
     uploads: dict[tuple[str, ...], float] = {}
     for each in checkpoints:
         if each.stored:
-            of = series(each.place)
+            of = pattern(each.place)
             uploads[of] = max(uploads.get(of, 0), each.stored.uploaded.timestamp())
 
     def age(each: Checkpoint) -> tuple[int, float, tuple[str, ...], list[int], str]:
-        of = series(each.place)
+        of = pattern(each.place)
         when = (each.head.sequence, 0.0) if each.head else (0, uploads[of])
         return *when, of, _numbers(each.place), each.place.name
 
@@ -78,7 +72,7 @@ def ordered(checkpoints: Collection[Checkpoint]) -> list[Checkpoint]:
 def rival(newest: Checkpoint, older: Iterable[Checkpoint]) -> Checkpoint | None:
     """A checkpoint without a sequence whose name or date suggests that it is the newer one."""
     for each in older:
-        if each.stored and same_series(each.place, newest.place):
+        if each.stored and same_pattern(each.place, newest.place):
             later = newest.stored and each.stored.uploaded > newest.stored.uploaded
             if later or _numbers(each.place) > _numbers(newest.place):
                 return each
@@ -95,7 +89,7 @@ def expired(
     found = []
     kept, before_saved = 0, False
     for each in ordered(checkpoints):
-        if not same_series(each.place, saved.place):
+        if not same_pattern(each.place, saved.place):
             continue
         if kept < keep:
             kept += is_whole(each)

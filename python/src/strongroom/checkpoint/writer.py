@@ -115,7 +115,7 @@ class Writer(FileSystemWriter):
             )
         super().set_up_storage_writer(is_coordinator, *args, **kwargs)
         if is_coordinator:
-            if self.keep and len(retention.series(place)) == 1:
+            if self.keep and len(retention.pattern(place)) == 1:
                 warnings.warn(
                     f"keep={self.keep} deletes no checkpoint beside {place}, because that name has "
                     "no number. Use names such as step-100",
