@@ -134,6 +134,11 @@ def test_two_splits_are_refused(store, is_indexed, names, wanted, held_by_lines,
         ("Libri/test-other/84/1 Libri/train-other-500/19/1", "Libri/test-other/84/1"),
         ("images/train/1 images/val/2", "images/val/2"),
         ("coco/images/train2017/1 coco/images/val2017/2", "coco/images/val2017/2"),
+        ("testA/1 trainA/2", "testA/1"),
+        ("test/1 trainval/2", "test/1"),
+        ("test_public/1 train/2", "test_public/1"),
+        ("imagesTr/1 imagesTs/2", "imagesTs/2"),
+        ("car/1 test_tube/2 testudo/3 train/4 TESTER/5 TRAINER/6 TestTube/7 TrainStation/8", None),
         ("train/test_tube/1 train/train_station/2", None),
         ("a/test/1 b/train/2", None),
     ],
@@ -152,7 +157,7 @@ def test_objects_refuse_two_splits_at_any_depth(store, monkeypatch, catalog, nam
     for wanted in ("d", "d/**/*.jsonl"):
         if error := check(Objects("corpus", wanted), held and f"d/{held}.jsonl would be read tog"):
             alone, both = (Objects("corpus", it)[:] for it in re.findall("'(.*?)'", error))
-            assert ["train" in each.key for each in alone] == [True]
+            assert [held in each.key for each in alone] == [False]
             assert len(both) == 2
 
 

@@ -10,9 +10,15 @@ from collections.abc import Iterable, Iterator
 
 from strongroom.index.kind import Folder, Kind, is_hidden
 
+CAPITAL = r"(?-i:(?<=[a-z])(?=[A-Z]))"
+"""A capital after a small letter begins a word, as in `testA`."""
+HELD_OUT = (
+    r"(?:train[-_]?)?h[eo]ld[-_]?out|test(?:ing|[-_]?(?:public|private))?|val(?:id|idation)?|dev"
+    r"|eval(?:uation)?|(?:images|labels)ts"
+)
+TRAINING = r"train(?:ing|[-_]?val)?|(?:images|labels)tr"
 SPLIT = re.compile(
-    r"(?<![a-z])(?:(?P<held>(?:train[-_]?)?h[eo]ld[-_]?out|test(?:ing)?|val(?:id|idation)?|dev"
-    r"|eval(?:uation)?)|train(?:ing)?)(?:set)?(?![a-z])",
+    rf"(?:(?<![a-z])|{CAPITAL})(?:(?P<held>{HELD_OUT})|{TRAINING})(?:set)?(?:(?![a-z])|{CAPITAL})",
     re.IGNORECASE,
 )
 NUMBER = re.compile(r"[0-9a-f]{8,}|\d+")
