@@ -7,6 +7,7 @@ Decoders raise errors of every type, so this module names those that are not the
 from __future__ import annotations
 
 import errno
+import re
 import sys
 from collections.abc import Iterator
 
@@ -18,10 +19,20 @@ from strongroom.outage import BROKEN, error_code
 OF_THE_PROGRAM = (ImportError, NameError)
 OF_THE_SURROUNDINGS = (*BROKEN, BotoCoreError, ErasedError, MemoryError, StaleIndexError)
 OF_PYTORCH = ("OutOfMemoryError", "AcceleratorError")
-NO_MAIN_MEMORY = "DefaultCPUAllocator"
-"""PyTorch has no class for this error, only this word in its text."""
+TEXTS_OF_THE_SURROUNDINGS = re.compile(
+    # PyTorch has no main memory.
+    r"DefaultCPUAllocator"
+    # PyTorch or NumPy cannot write a file.
+    r"|iostream error|PytorchStreamWriter failed|\d+ requested and \d+ written"
+    r"|No space left on device|Disk quota exceeded"
+    # A shared library cannot be loaded, on Linux or on macOS.
+    r"|cannot open shared object file|undefined symbol: |dlopen\("
+)
+"""These errors have neither a class nor a number of their own."""
 ABSENT = {"NoSuchKey", "NoSuchVersion", "NoSuchMember", "InvalidRange", "404"}
 """How the store says that a sample names something that does not exist."""
+ABSENT_OR_REFUSED = {"NoSuchKey", "NoSuchVersion"}
+"""In a batch, these codes also stand for an object that the caller may not read."""
 BAD_NAME_OR_OFFSET = {errno.ENOENT, errno.EISDIR, errno.ENOTDIR, errno.ENAMETOOLONG, errno.EINVAL}
 """The errors of the system that the contents of a sample can cause."""
 
@@ -38,12 +49,14 @@ def _is_of_the_surroundings(error: BaseException) -> bool:
     of_pytorch = tuple(getattr(torch, name) for name in OF_PYTORCH if hasattr(torch, name))
     if isinstance(error, (*OF_THE_SURROUNDINGS, *of_pytorch)):
         return True
-    if isinstance(error, RuntimeError):
-        return NO_MAIN_MEMORY in str(error)
     if isinstance(error, ClientError):
         return error_code(error) not in ABSENT
     if isinstance(error, MissingItemError):
+        if error.code in ABSENT_OR_REFUSED:
+            return not (error.is_absent and error.is_absent())
         return error.code not in ABSENT
+    if isinstance(error, RuntimeError | OSError) and TEXTS_OF_THE_SURROUNDINGS.search(str(error)):
+        return True
     # Pillow reports a damaged image by an `OSError` without a number.
     return isinstance(error, OSError) and error.errno not in (None, *BAD_NAME_OR_OFFSET)
 

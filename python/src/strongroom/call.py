@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
@@ -48,10 +48,15 @@ class Call(NamedTuple):
             yield Part(self, first, taken)
             first += len(taken)
 
-    def check(self, item: str | Item, found: Missing) -> None:
+    def check(
+        self, item: str | Item, found: Missing, is_absent: Callable[[str, str | Item], bool]
+    ) -> None:
         """Raises the error of a marked item, unless the caller wants the mark."""
         if not self.marks_missing or found.code == STALE_INDEX:
-            raise missing_error(self.bucket, item, found)
+            error = missing_error(self.bucket, item, found)
+            if isinstance(error, MissingItemError):
+                error.is_absent = partial(is_absent, self.bucket, item)
+            raise error
 
 
 class Part(NamedTuple):

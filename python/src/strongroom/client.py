@@ -334,7 +334,7 @@ class Client:
                 with closing(self._open().near.read(asked, self._read)) as bodies:
                     for body in bodies:
                         if isinstance(body, Missing):
-                            call.check(asked.items[arrived], body)
+                            call.check(asked.items[arrived], body, self._is_absent)
                         yield body
                         arrived += 1
             except Exception as error:
@@ -347,6 +347,16 @@ class Client:
             # An item that cannot be read breaks the answer. Asked for alone, it has the cause as
             # its status.
             most = 8 * most if arrived else 1
+
+    def _is_absent(self, bucket: str, item: str | Item) -> bool:
+        """Unlike a batch, a single request distinguishes a refusal from an absent object."""
+        item = Item(item) if isinstance(item, str) else item
+        version = {} if item.version is None else {"VersionId": item.version}
+        try:
+            self.call("head_object", Bucket=item.bucket or bucket, Key=item.key, **version)
+        except ClientError as error:
+            return status(error) == 404
+        return False
 
     def _read(self, part: Part, gateway: str | None) -> Generator[Body, None, None]:
         """What one request answers. It goes to the gateway with this id, if that is in use."""

@@ -6,9 +6,15 @@ on.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 
 class MissingItemError(FileNotFoundError):
     """An item does not exist, or the caller may not read it."""
+
+    is_absent: Callable[[], bool] | None = None
+    """Asks the store whether the object does not exist. `code` cannot say that: a batch also
+    responds with `NoSuchKey` to a caller who may not read the object."""
 
     def __init__(self, message: str, bucket: str = "", key: str = "", code: str = "") -> None:
         super().__init__(message)

@@ -1,17 +1,22 @@
 # mypy: allow-untyped-defs, allow-untyped-calls, no-check-untyped-defs
 """Ranks of a data-parallel group, and samples that fail to decode."""
 
+import ctypes
 import errno
+import io
 import json
 import subprocess
 import sys
 from contextlib import nullcontext
 from itertools import islice
+from pathlib import Path
 
+import numpy
 import pytest
 import torch
 from botocore.exceptions import ClientError, NoCredentialsError
 from counting import LENGTH, flat, numbers, order
+from PIL import Image
 
 from strongroom import ChangedDataError, ErasedError, Lines, MissingItemError, Mixture
 from strongroom.torch import DataLoader, StreamingDataset
@@ -121,7 +126,8 @@ def of_s3(code):
         (ValueError(), True),
         (RuntimeError("unsupported image"), True),
         (FileNotFoundError(errno.ENOENT, "no label"), True),
-        (MissingItemError("no label", code="NoSuchKey"), True),
+        (MissingItemError("no label", code="NoSuchMember"), True),
+        (MissingItemError("perhaps a label", code="NoSuchKey"), False),
         (wrapped(of_s3("NoSuchKey")), True),
         (MissingItemError("a label", code="AccessDenied"), False),
         (ErasedError("a label"), False),
@@ -133,6 +139,7 @@ def of_s3(code):
         (OSError(errno.EMFILE, "too many open files"), False),
         (OSError(errno.EIO, "a mount has failed"), False),
         (ModuleNotFoundError("soundfile"), False),
+        (pytest.raises(OSError, ctypes.CDLL, "libnope.so").value, False),
         (NameError("typo"), False),
         (torch.OutOfMemoryError(), False),
         (pytest.raises(RuntimeError, torch.empty, 1 << 60, dtype=torch.uint8).value, False),
@@ -147,6 +154,48 @@ def test_only_the_fault_of_a_sample_is_tolerated(on_error, error, is_skipped):
 
     with nullcontext() if is_skipped else pytest.raises(type(error)):
         assert 5 not in flat(numbers(transform=fails_once, on_error=on_error))
+
+
+def test_an_absent_label_is_skipped_and_a_refused_label_is_not(store, s3):
+    def labelled(number):
+        return int(s3.get("labels", ["5" if number == 5 else "other"])[0])
+
+    store.put("labels", "other", b"0")
+    assert len(flat(numbers(transform=labelled, on_error="skip"))) == len(flat(numbers())) - 1
+    store.put("labels", "5", b"1")
+    store.withheld.add("labels/5")
+    with pytest.raises(MissingItemError, match="labels/5"):
+        flat(numbers(transform=labelled, on_error="skip"))
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs /dev/full")
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda path: torch.save(torch.ones(1), path),
+        lambda path: torch.save(torch.ones(100_000), path),
+        lambda path: numpy.ones(100_000).tofile(path),
+    ],
+)
+def test_a_full_disk_is_not_skipped(write):
+    def cached(number):
+        if number == 5:
+            write("/dev/full")
+        return number
+
+    with pytest.raises((RuntimeError, OSError)):
+        flat(numbers(transform=cached, on_error="skip"))
+
+
+def test_a_truncated_image_is_skipped():
+    image = io.BytesIO()
+    Image.effect_noise((64, 64), 50).save(image, "PNG")
+
+    def decoded(number):
+        Image.open(io.BytesIO(image.getvalue()[: 1000 if number == 5 else None])).load()
+        return number
+
+    assert set(flat(numbers())) - set(flat(numbers(transform=decoded, on_error="skip"))) == {5}
 
 
 def test_a_mixture_of_lines_skips_no_json_and_refuses_other_bytes(store):
