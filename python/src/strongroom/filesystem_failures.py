@@ -153,6 +153,21 @@ class StrictFileSystem(S3FileSystem):
             raise
         return WrittenFile.of(opened) if opened.writable() else opened
 
+    def mv(
+        self,
+        path1: Any,
+        path2: Any,
+        recursive: bool = False,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        if recursive and maxdepth is not None:
+            raise ValueError(
+                f"{path1} is not moved: with maxdepth, fsspec deletes the deeper files without "
+                "copying them. Name the files by a pattern"
+            )
+        super().mv(path1, path2, recursive, maxdepth, **options)
+
     def get_mapper(self, root: str = "", *more: Any, **options: Any) -> FSMap:
         return _StrictMap(root, self, *more, **options)
 

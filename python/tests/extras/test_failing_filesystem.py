@@ -344,6 +344,12 @@ def test_a_closed_generator_stores_its_file(store, files):
     assert store.objects[NEW] == b"line"
 
 
+def test_a_move_deletes_nothing_that_it_has_not_copied(store, files):
+    with pytest.raises(ValueError, match="maxdepth"):
+        files.mv(FOLDER, "b/moved", recursive=True, maxdepth=1)
+    assert store.objects == OBJECTS
+
+
 def test_a_key_that_is_not_deleted_is_an_error(store, files, monkeypatch):
     refused = b"<Error><Key>other</Key><Code>AccessDenied</Code><Message>no</Message></Error>"
     answer = b"<DeleteResult>%s</DeleteResult>" % refused
