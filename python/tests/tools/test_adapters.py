@@ -201,3 +201,19 @@ def test_a_merged_model_replaces_its_adapter() -> None:
     save_pretrained(tuned, ADAPTER)
     save_pretrained(merged := tuned.merge_and_unload(), ADAPTER)
     torch.testing.assert_close(logits(from_pretrained(Auto, ADAPTER)), logits(merged))
+
+
+@pytest.mark.parametrize("tokens", [54, 58])
+@pytest.mark.parametrize("by_trainer", [False, True])
+def test_an_adapter_names_the_last_save_of_its_base(
+    store: Store, by_trainer: bool, tokens: int
+) -> None:
+    new_base()
+    merged, address = adapt(from_pretrained(Auto, BASE), 54).merge_and_unload(), "s3://runs/merged"
+    if by_trainer:
+        Trainer(merged, transformers.TrainingArguments(address, use_cpu=True)).save_model()
+    else:
+        save_pretrained(merged, address)
+    save_pretrained(second := adapt(merged, tokens), ADAPTER)
+    assert torch.equal(logits(from_pretrained(Auto, ADAPTER)), logits(second))
+    assert any("embed_tokens" in name for name in saved_weights(store)) == (tokens > 54)

@@ -20,7 +20,7 @@ CONFIG = "adapter_config.json"
 ADDRESS = re.compile(r"(s3|strongroom)://")
 
 _vocabularies: dict[str, int | None] = {}
-"""By address, the number of tokens of each stored model that this process has loaded."""
+"""By address, the number of tokens of each stored model that this process has loaded or saved."""
 
 
 class StoredAdapter(NamedTuple):
@@ -85,6 +85,17 @@ def note_base(model: Any, address: str, folder: Path) -> None:
     if hasattr(model, "resize_token_embeddings") and (folder / "config.json").exists():
         _vocabularies[address] = _vocabulary(type(model.config).from_pretrained(str(folder)))
         _wrap_peft_state_dict()
+
+
+def rename_base(model: Any, address: str, folder: Path) -> None:
+    """Later adapters of this model name the address, where the whole model has just been saved.
+
+    The config keeps its name. TRL finds the tokenizer by it, and the new folder may have none.
+    """
+    if (folder / "config.json").exists() and (parts := _named_parts(model)):
+        for part in parts:
+            part.name_or_path = address
+        note_base(parts[0], address, folder)
 
 
 def note_adapter(model: Any, address: str, folder: Path) -> None:
@@ -172,6 +183,12 @@ def _wrap_peft_state_dict() -> None:
     for module in list(sys.modules.values()):
         if inspect.getattr_static(module, original.__name__, None) is original:
             setattr(module, original.__name__, wrapper)
+
+
+def _named_parts(model: Any) -> list[Any]:
+    """The modules whose name PEFT would record, outermost first. A wrapper has no name."""
+    modules = model.modules() if hasattr(model, "named_modules") else ()
+    return [it for it in modules if "name_or_path" in vars(it)]
 
 
 def _vocabulary(config: Any) -> int | None:

@@ -8,9 +8,9 @@ from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
 from typing import Any
 
-from strongroom.checkpoint.location import locate
-from strongroom.client import default_client
-from strongroom.huggingface import adapters, paths
+from strongroom.checkpoint.location import Location, locate
+from strongroom.client import Client, default_client
+from strongroom.huggingface import adapters, paths, replacement
 from strongroom.huggingface.folder import StoredFolder, save
 from strongroom.huggingface.ranks import ALONE, Ranks
 from strongroom.huggingface.scratch import scratch_folder, shared_folder
@@ -36,9 +36,9 @@ def save_pretrained(model: Any, address: str, **options: Any) -> None:
                     f"{place} is not saved: this release of Transformers needs a folder that all "
                     "ranks share. Upgrade Transformers, or remove distributed_checkpoint=True"
                 )
-            save(default_client(), local, place, ranks)
+            store_model(default_client(), model, local, place, ranks)
         elif ranks.rank == 0:
-            save(default_client(), local, place, ALONE)
+            store_model(default_client(), model, local, place, ALONE)
 
 
 def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
@@ -72,6 +72,13 @@ def from_pretrained(model_class: Any, *arguments: Any, **options: Any) -> Any:
         elif is_model(model_class):
             _note_other_base(adapters.named_base(model_class, folder))
         return _load(model_class, address, local, arguments, options, download)
+
+
+def store_model(client: Client, model: Any, local: Path, place: Location, ranks: Ranks) -> None:
+    """Stores the folder that the model has written. A whole model is the base of later adapters."""
+    save(client, local, place, ranks)
+    if replacement.has_whole_model(it.name for it in local.iterdir()):
+        adapters.rename_base(model, str(place), local)
 
 
 def download_model(address: str, local: Path) -> None:

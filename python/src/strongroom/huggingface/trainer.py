@@ -31,7 +31,7 @@ from strongroom.huggingface.folder import StoredFolder, save
 from strongroom.huggingface.logs import Logs
 from strongroom.huggingface.overrides import Call, replaced
 from strongroom.huggingface.preemption import on_sigterm, shield_workers
-from strongroom.huggingface.pretrained import download_model
+from strongroom.huggingface.pretrained import download_model, store_model
 from strongroom.huggingface.ranks import ALONE, Ranks
 from strongroom.huggingface.run_folder import STATE, RunFolder, is_complete
 from strongroom.huggingface.scratch import scratch_folder
@@ -173,9 +173,9 @@ class Trainer(WithTrl):
             call.run()
             # Only with DeepSpeed do other ranks write. Many programs call this on rank 0 alone.
             if self.is_deepspeed_enabled:
-                save(self._client, local, place, self._ranks)
+                store_model(self._client, self.model, local, place, self._ranks)
             elif self.is_world_process_zero():
-                save(self._client, local, place, ALONE)
+                store_model(self._client, self.model, local, place, ALONE)
 
     def save_state(self, *more: Any, **options: Any) -> None:
         self._write_notes(super().save_state, *more, **options)
