@@ -217,3 +217,16 @@ def test_an_adapter_names_the_last_save_of_its_base(
     save_pretrained(second := adapt(merged, tokens), ADAPTER)
     assert torch.equal(logits(from_pretrained(Auto, ADAPTER)), logits(second))
     assert any("embed_tokens" in name for name in saved_weights(store)) == (tokens > 54)
+
+
+def test_an_adapter_of_an_unsaved_merge_does_not_load_on_the_first_base(store: Store) -> None:
+    def merged() -> Any:
+        return adapt(from_pretrained(Auto, BASE), 50).merge_and_unload()
+
+    new_base()
+    save_pretrained(second := adapt(merged(), 50), ADAPTER)
+    assert not any("embed_tokens" in name for name in saved_weights(store))
+    for kind in (Auto, peft.AutoPeftModelForCausalLM):
+        with pytest.raises(FileNotFoundError, match=f"{BASE} with a merged adapter, which was not"):
+            from_pretrained(kind, ADAPTER)
+    assert torch.equal(logits(from_pretrained(peft.PeftModel, merged(), ADAPTER)), logits(second))

@@ -18,6 +18,8 @@ from typing import Any, NamedTuple
 
 CONFIG = "adapter_config.json"
 ADDRESS = re.compile(r"(s3|strongroom)://")
+MERGED = " with a merged adapter"
+"""Follows the address in the name of a model whose weights no folder has."""
 
 _vocabularies: dict[str, int | None] = {}
 """By address, the number of tokens of each stored model that this process has loaded or saved."""
@@ -31,6 +33,11 @@ class StoredAdapter(NamedTuple):
 def stored_base(model_class: Any, folder: Path) -> str | None:
     """The base model, if it is in the store."""
     base = named_base(model_class, folder)
+    if base and base.endswith(MERGED):
+        raise FileNotFoundError(
+            f"the adapter's base model is {base}, which was not saved. Merge that model again, "
+            "and then call from_pretrained(peft.PeftModel, model, address)"
+        )
     return base if base and ADDRESS.match(base) else None
 
 
@@ -85,6 +92,7 @@ def note_base(model: Any, address: str, folder: Path) -> None:
     if hasattr(model, "resize_token_embeddings") and (folder / "config.json").exists():
         _vocabularies[address] = _vocabulary(type(model.config).from_pretrained(str(folder)))
         _wrap_peft_state_dict()
+        _wrap_peft_merge()
 
 
 def rename_base(model: Any, address: str, folder: Path) -> None:
@@ -99,7 +107,7 @@ def rename_base(model: Any, address: str, folder: Path) -> None:
 
 
 def note_adapter(model: Any, address: str, folder: Path) -> None:
-    """A model keeps the name of its base, also once its adapter is merged. TRL goes by it."""
+    """A config keeps the name of its base, also once its adapter is merged. TRL goes by it."""
     has_tokenizer = (folder / "tokenizer_config.json").exists()
     model._stored_adapter = StoredAdapter(address, has_tokenizer)
 
@@ -183,6 +191,27 @@ def _wrap_peft_state_dict() -> None:
     for module in list(sys.modules.values()):
         if inspect.getattr_static(module, original.__name__, None) is original:
             setattr(module, original.__name__, wrapper)
+
+
+@functools.cache
+def _wrap_peft_merge() -> None:
+    """PEFT leaves a merged model its name, so the next adapter would load without the merge."""
+    try:
+        from peft.tuners.tuners_utils import BaseTuner
+    except ImportError:
+        return
+    original = BaseTuner.merge_and_unload
+
+    @functools.wraps(original)
+    def wrapper(*arguments: Any, **options: Any) -> Any:
+        model = original(*arguments, **options)
+        for part in _named_parts(model):
+            if ADDRESS.match(base := str(part.name_or_path)):
+                part.name_or_path = base.removesuffix(MERGED) + MERGED
+                _vocabularies[part.name_or_path] = _vocabularies.get(base)
+        return model
+
+    BaseTuner.merge_and_unload = wrapper
 
 
 def _named_parts(model: Any) -> list[Any]:
