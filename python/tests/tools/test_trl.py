@@ -278,3 +278,11 @@ def test_dpo_begins_from_an_adapter_and_its_tokenizer(store: Store, is_merged: b
     assert len(trainer.processing_class) == len(tokenizer)
     if is_merged:
         torch.testing.assert_close(trainer.ref_model.state_dict(), model.state_dict())
+
+
+def test_dpo_refers_to_a_model_that_was_merged_and_saved_without_a_tokenizer(store: Store) -> None:
+    adapter = peft.LoraConfig(r=2, task_type="CAUSAL_LM", init_lora_weights=False)
+    tuned = peft.get_peft_model(from_pretrained(KIND, "s3://models/base"), adapter)
+    save_pretrained(merged := tuned.merge_and_unload(), "s3://runs/merged")
+    trainer = stored("pairs", MapDataset(lines(store, rows_of("pairs"))), model=merged)
+    assert_same_weights(trainer.ref_model, merged)

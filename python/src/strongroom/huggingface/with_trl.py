@@ -13,6 +13,7 @@ from typing import Any
 
 import torch
 import transformers
+from transformers.integrations import is_deepspeed_zero3_enabled
 
 from strongroom.huggingface.pretrained import from_pretrained
 from strongroom.torch import MapDataset, StreamingDataset
@@ -119,8 +120,9 @@ def _add_stored_parts(options: dict[str, Any], *, takes_reference: bool) -> None
     needs_reference = takes_reference and not (has_adapter or args.precompute_ref_log_probs)
     if not needs_reference or options.get("ref_model") is not None:
         return
-    if stored:
-        # The adapter is merged, so the address has other weights.
+    # The address has other weights if the model was merged or trained since. ZeRO-3 shards a model
+    # while it loads, and TRL does not copy such a model either.
+    if stored or not is_deepspeed_zero3_enabled():
         options["ref_model"] = copy.deepcopy(model)
     else:
         alike = {"dtype": model.dtype, "attn_implementation": model.config._attn_implementation}
