@@ -230,3 +230,11 @@ def test_an_adapter_of_an_unsaved_merge_does_not_load_on_the_first_base(store: S
         with pytest.raises(FileNotFoundError, match=f"{BASE} with a merged adapter, which was not"):
             from_pretrained(kind, ADAPTER)
     assert torch.equal(logits(from_pretrained(peft.PeftModel, merged(), ADAPTER)), logits(second))
+
+
+def test_an_adapter_beside_a_base_is_no_part_of_that_base() -> None:
+    new_base()
+    save_pretrained(tuned := adapt(from_pretrained(Auto, BASE), 50), BASE)
+    save_pretrained(from_pretrained(Auto, BASE), ADAPTER)
+    for kind in (Auto, peft.AutoPeftModelForCausalLM):
+        assert torch.equal(logits(from_pretrained(kind, ADAPTER)), logits(tuned))

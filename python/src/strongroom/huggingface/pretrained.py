@@ -107,17 +107,19 @@ def _stored(address: str) -> StoredFolder:
 
 
 def _downloaded(
-    model_class: Any, address: str, options: dict[str, Any]
+    model_class: Any, address: str, options: dict[str, Any], without: Iterable[str] = ()
 ) -> AbstractContextManager[Path]:
     folder = _stored(address)
     folder.note_loaded(options.get("subfolder") or "")
-    names = sorted(needed(model_class, folder.files, options))
+    names = sorted(needed(model_class, folder.files.keys() - without, options))
     return shared_folder(folder.identity(names), lambda local: folder.download(local, names))
 
 
 def _load_base(model_class: Any, address: str, more: Iterable[Any], options: dict[str, Any]) -> Any:
+    """Transformers would also attach an adapter that lies beside the base model."""
     with ExitStack() as download:
-        local = download.enter_context(_downloaded(model_class, address, options))
+        files = _downloaded(model_class, address, options, without=replacement.ADAPTER)
+        local = download.enter_context(files)
         return _load(model_class, address, local, (address, *more), options, download)
 
 
