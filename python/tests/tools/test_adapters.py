@@ -238,3 +238,22 @@ def test_an_adapter_beside_a_base_is_no_part_of_that_base() -> None:
     save_pretrained(from_pretrained(Auto, BASE), ADAPTER)
     for kind in (Auto, peft.AutoPeftModelForCausalLM):
         assert torch.equal(logits(from_pretrained(kind, ADAPTER)), logits(tuned))
+
+
+@pytest.mark.parametrize(("strategy", "earlier"), [("steps", 0), ("no", 0), ("steps", 1)])
+def test_a_run_whose_adapter_would_be_refused_trains_no_step(strategy: str, earlier: int) -> None:
+    def trainer(run: str, last: int) -> Trainer:
+        arguments = transformers.TrainingArguments(
+            run, max_steps=last, save_strategy=strategy, use_cpu=True
+        )
+        samples = [{"input_ids": [2, 1], "labels": [2, 1]}]
+        return Trainer(adapt(from_pretrained(Auto, BASE), 50), arguments, train_dataset=samples)
+
+    whole = new_base()
+    if earlier:
+        trainer(ADAPTER, earlier).train()
+    save_pretrained(whole, ADAPTER)
+    with pytest.raises(FileExistsError, match=f"{ADAPTER} has a whole model"):
+        (refused := trainer(ADAPTER, 2)).train(True)
+    assert refused.state.global_step == earlier
+    assert trainer(BASE, 1).train().global_step == 1

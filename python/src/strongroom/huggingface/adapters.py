@@ -56,6 +56,16 @@ def base_name(folder: Path) -> str | None:
     return name
 
 
+def base_to_save(model: Any) -> str | None:
+    """What `base_name` will find in a folder to which the model is saved."""
+    for name, config in getattr(model, "peft_config", {}).items():
+        # A class of PEFT saves its other adapters to subfolders.
+        if name == "default" or not hasattr(model, "get_base_model"):
+            base: str | None = config.base_model_name_or_path
+            return base or getattr(model, "name_or_path", None)
+    return None
+
+
 def load_with_base(
     model_class: Any, folder: Path, load_base: Callable[..., Any], options: dict[str, Any]
 ) -> Any:

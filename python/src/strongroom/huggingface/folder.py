@@ -217,7 +217,7 @@ def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
         nonlocal folder
         folder = StoredFolder(client, place)
         if adapters.CONFIG in owners and not replacement.has_whole_model(owners):
-            _check_base(folder, local)
+            check_base(folder, adapters.base_name(local))
         return not folder.outdated_by(owners).isdisjoint({*folder.files, *folder.contested})
 
     def upload(names: Iterable[str], prefix: str = "") -> Files:
@@ -248,11 +248,10 @@ def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:
     ranks.first(finish)
 
 
-def _check_base(folder: StoredFolder, adapter: Path) -> None:
+def check_base(folder: StoredFolder, base: str | None) -> None:
     """Transformers takes a whole model beside an adapter for its base. That model may be the only
     copy of its weights, so an adapter does not replace it.
     """
-    base = adapters.base_name(adapter)
     if not base or not replacement.has_whole_model(folder.files):
         return
     if not (adapters.ADDRESS.match(base) and locate(base) == folder.place):

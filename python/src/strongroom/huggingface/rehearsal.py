@@ -12,7 +12,8 @@ from botocore.exceptions import ClientError
 
 from strongroom.checkpoint.location import Location
 from strongroom.client import Client
-from strongroom.huggingface.folder import OWN, StoredFolder, save
+from strongroom.huggingface import adapters
+from strongroom.huggingface.folder import OWN, StoredFolder, check_base, save
 from strongroom.huggingface.ranks import Ranks
 from strongroom.huggingface.scratch import no_room, scratch_folder
 
@@ -36,6 +37,12 @@ def try_store(client: Client, run: Location, ranks: Ranks, *, writes: bool) -> N
             (local / f"rank-{ranks.rank}").write_text("rehearsal\n")
         save(client, local, place, ranks)
     ranks.first(remove)
+
+
+def check_adapter(client: Client, run: Location, model: Any) -> None:
+    """The run's folder must accept the final model. Each checkpoint has a folder of its own."""
+    if base := adapters.base_to_save(model):
+        check_base(StoredFolder(client, run), base)
 
 
 def try_memory(save_model: Callable[[str], None] | None, further_bytes: int) -> None:

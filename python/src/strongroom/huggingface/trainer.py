@@ -297,6 +297,9 @@ class Trainer(WithTrl):
         """Stands for `on_train_begin` of the callbacks. Then it ends an epoch that is left over."""
         self.state.best_model_checkpoint = self._best
         self.control = begin(*more, **options)
+        self._ranks.first(
+            partial(rehearsal.check_adapter, self._client, self._run.place, self.model)
+        )
         if not self._is_rehearsed:
             self._rehearse()
             self._is_rehearsed = True
