@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from counting import numbers
 from fake import Store
 from test_hugging_face import Model, as_input, fresh_accelerate  # noqa: F401
-from test_stored_trainer import no_local_files, steps, trainer  # noqa: F401
+from test_stored_trainer import Scripted, no_local_files, steps, trainer  # noqa: F401
 
 from strongroom.huggingface import Trainer
 
@@ -126,3 +126,33 @@ def test_a_subclass_may_change_the_signatures_that_it_overrides(store: Store) ->
     resumed.save_model(note="last")
     resumed.save_model(path="s3://runs/b", note="other")
     assert (store.objects["runs/a/note"], store.objects["runs/b/note"]) == (b"last", b"other")
+
+
+class WithHead(Scripted):
+    """It keeps a file of its own beside the model."""
+
+    found: tuple[str, ...] = ()
+
+    def _save(self, output_dir: str, state_dict: Any = None) -> None:
+        super()._save(output_dir, state_dict)
+        Path(output_dir, "head").write_text(str(self.state.global_step))
+
+    def _load_from_checkpoint(self, folder: str) -> None:
+        super()._load_from_checkpoint(folder)
+        self.found += (Path(folder, "head").read_text(),)
+
+    def _load_best_model(self) -> None:
+        super()._load_best_model()
+        self.found += (Path(self.state.best_model_checkpoint, "head").read_text(),)
+
+
+def test_a_subclass_saves_and_loads_a_file_of_its_own(store: Store) -> None:
+    for last, found in ((4, ("2",)), (6, ("4", "2"))):
+        options: dict[str, Any] = {"eval_strategy": "steps", "eval_steps": 2}
+        arguments = trainer(max_steps=last, load_best_model_at_end=True, **options).args
+        run = WithHead(Model(), arguments, None, numbers(transform=as_input), [0])
+        run.train(True)
+        assert run.found == found
+    assert run.state.best_model_checkpoint == "s3://runs/a/checkpoint-2"
+    run.save_model()
+    assert store.objects["runs/a/head"] == b"6"

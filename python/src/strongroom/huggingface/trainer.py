@@ -117,6 +117,9 @@ class Trainer(WithTrl):
             # A stored checkpoint shows that the model can be saved, and it fills the memory now.
             self._is_rehearsed = "://" in (self._start or "")
             self._redirect_logs()
+            # A subclass's override looks for its own files in the best checkpoint.
+            load_best = partial(self._with_local_best, self._load_best_model)
+            stack.enter_context(replaced(self, "_load_best_model", load_best))
             for callback in self.callback_handler.callbacks:
                 # TRL's callback saves a model below `output_dir`.
                 if any(kind.__name__ == "BEMACallback" for kind in type(callback).__mro__):
@@ -386,8 +389,10 @@ class Trainer(WithTrl):
             self.model.load_adapter(folder, "default", is_trainable=is_active)
 
     def _load_best_model(self, *more: Any, **options: Any) -> None:
-        best = self.state.best_model_checkpoint
-        load = partial(super()._load_best_model, *more, **options)
+        self._with_local_best(super()._load_best_model, *more, **options)
+
+    def _with_local_best(self, method: Callable[..., None], /, *more: Any, **options: Any) -> None:
+        best, load = self.state.best_model_checkpoint, partial(method, *more, **options)
         if Path(best).is_dir():
             load()
             return
