@@ -78,16 +78,31 @@ class OutOfMemory(transformers.TrainerCallback):
             raise torch.OutOfMemoryError("CUDA out of memory.")
 
 
+def with_equal_samples(name: str = "a", **options: Any) -> Trainer:
+    """Gradients are clipped, so a step has the same effect with any batch size."""
+    run = trainer(name, learning_rate=0.1, **options)
+    run.train_dataset = [as_input(1)] * 100
+    return run
+
+
 @pytest.mark.parametrize("is_resumed", [False, True])
 def test_a_smaller_batch_goes_on_from_the_newest_checkpoint(is_resumed: bool) -> None:
-    (whole := trainer("b")).train()
+    (whole := with_equal_samples("b")).train()
     if is_resumed:
-        trainer(max_steps=2).train()
-    run = trainer(auto_find_batch_size=True, save_total_limit=1)
+        with_equal_samples(max_steps=2).train()
+    run = with_equal_samples(auto_find_batch_size=True, save_total_limit=1)
     run.add_callback(failures := OutOfMemory([2, 3, 7]))
     run.train(True)
     assert failures.began == [2 * is_resumed, 2, 2, 6]
-    assert run.model.weight == whole.model.weight
+    torch.testing.assert_close(run.model.weight, whole.model.weight)
+
+
+def test_a_streaming_dataset_gets_no_further_attempt_with_the_same_batch() -> None:
+    run = trainer(auto_find_batch_size=True)
+    run.add_callback(failures := OutOfMemory([0] * 9))
+    with pytest.raises(ValueError, match="a batch of 4 samples does not fit in memory"):
+        run.train()
+    assert failures.began == [0]
 
 
 class Library(transformers.Trainer):

@@ -274,6 +274,12 @@ class Trainer(WithTrl):
     def _inner_training_loop(self, *more: Any, **options: Any) -> Any:
         """With `auto_find_batch_size`, `Trainer` calls this again when a GPU's memory is full."""
         call = Call(super(), "_inner_training_loop", more, options)
+        if self._attempts and isinstance(self.train_dataset, StreamingDataset):
+            raise ValueError(
+                f"a batch of {self.train_dataset.share.batch_size} samples does not fit in memory, "
+                "and auto_find_batch_size cannot shrink the batches of a StreamingDataset. Lower "
+                "its batch_size, and raise gradient_accumulation_steps by the same factor"
+            )
         if self._attempts and self._start:
             if not self._fetched:
                 self._begin(self._start)
