@@ -235,6 +235,29 @@ def test_damaged_checkpoints_send_no_run_to_step_0(
     assert store.objects == before
 
 
+def test_a_checkpoint_with_changed_bytes_is_skipped_and_saved_again(
+    store: Store, caplog: pytest.LogCaptureFixture
+) -> None:
+    def damage(*checkpoints: int) -> None:
+        for step in checkpoints:
+            store.put("runs", f"a/checkpoint-{step}/model.safetensors", b"other")
+
+    (whole := trainer()).train()
+    damage(6, 8)
+    with pytest.raises(DamagedCheckpointError, match="Restore the file"):
+        trainer("b").train("s3://runs/a/checkpoint-8")
+    for read in (order(0, 1)[16:31], []):
+        (resumed := trainer()).train(True)
+        assert resumed.model.read == read
+        assert resumed.model.weight == whole.model.weight
+    assert "skipped: s3://runs/a/checkpoint-6/model.safetensors has changed" in caplog.text
+    damage(2, 4, 6, 8)
+    before = dict(store.objects)
+    with pytest.raises(DamagedCheckpointError, match="checkpoint-8/model.* go back to step 0"):
+        trainer().train(True)
+    assert store.objects == before
+
+
 def test_the_limit_deletes_no_checkpoint_of_an_earlier_run(store: Store) -> None:
     trainer(max_steps=4).train()
     trainer("b", max_steps=6).train()

@@ -97,6 +97,15 @@ def test_a_smaller_batch_goes_on_from_the_newest_checkpoint(is_resumed: bool) ->
     torch.testing.assert_close(run.model.weight, whole.model.weight)
 
 
+def test_a_further_attempt_skips_a_damaged_checkpoint_too(store: Store) -> None:
+    with_equal_samples(max_steps=4).train()
+    store.put("runs", "a/checkpoint-4/model.safetensors", b"other")
+    run = with_equal_samples(auto_find_batch_size=True)
+    run.add_callback(failures := OutOfMemory([3, 5]))
+    run.train(True)
+    assert failures.began == [2, 2, 4]
+
+
 def test_a_streaming_dataset_gets_no_further_attempt_with_the_same_batch() -> None:
     run = trainer(auto_find_batch_size=True)
     run.add_callback(failures := OutOfMemory([0] * 9))

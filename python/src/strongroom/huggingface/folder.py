@@ -55,6 +55,11 @@ OPENED_FIRST = {"config.json", "adapter_config.json", "model_index.json", "train
 _log = logging.getLogger(__name__)
 
 
+class DamagedFileError(DamagedCheckpointError):
+    fault: str
+    """The file and its damage, without the advice."""
+
+
 class StoredFolder:
     """As it was when this object was made. The checkpoints inside it are no part of it."""
 
@@ -196,11 +201,14 @@ class StoredFolder:
     def _delete(self, names: Iterable[str]) -> None:
         delete(self._client, [self.place / name for name in names])
 
-    def _damaged(self, name: str, fault: str) -> DamagedCheckpointError:
-        return DamagedCheckpointError(
-            f"{self.place / name} {fault}. If you have changed the folder on purpose, delete "
-            f"{self.place / MANIFEST}"
+    def _damaged(self, name: str, fault: str) -> DamagedFileError:
+        fault = f"{self.place / name} {fault}"
+        error = DamagedFileError(
+            f"{fault}. Restore the file, or load another model or checkpoint. Only if you have "
+            f"changed the folder on purpose, delete {self.place / MANIFEST}"
         )
+        error.fault = fault
+        return error
 
 
 def save(client: Client, local: Path, place: Location, ranks: Ranks) -> None:

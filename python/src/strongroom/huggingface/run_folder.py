@@ -32,25 +32,35 @@ class RunFolder:
         """Those of the line that another run may still be saving."""
         self._newest = 0
         self._damaged: dict[int, str] = {}
-        """The checkpoints beyond the newest complete one, each with a file that it lacks."""
+        """The checkpoints beyond the newest complete one, each with its fault."""
+        self._rejected: set[str] = set()
+        """The identities of checkpoints that look complete, but whose download has shown damage."""
 
     def checkpoint(self, step: int) -> Location:
         return self.place / f"checkpoint-{step}"
 
     def find_newest(self) -> int:
         """The step of the newest complete checkpoint, or 0. A run calls this first."""
+        self._newest = 0
         for step in sorted(self._steps(), reverse=True):
             folder = StoredFolder(self._client, self.checkpoint(step))
+            if self._is_rejected(folder):
+                continue
             if is_complete(folder):
                 self._newest = step
                 break
             if STATE in folder.files or (folder.files and not folder.has_manifest):
-                self._damaged[step] = [*folder.lacking, STATE][0]
-                _log.warning("%s is skipped: it lacks %s", folder.place, self._damaged[step])
+                self._skip(step, f"{folder.place} lacks {[*folder.lacking, STATE][0]}")
             elif folder.has_manifest and folder.files.keys() <= set(folder.lacking):
                 self._line.add(step)
                 self._unfinished.add(step)
         return self._newest
+
+    def reject(self, step: int, fault: str) -> None:
+        """The checkpoint counts as incomplete until it is saved again."""
+        folder = StoredFolder(self._client, self.checkpoint(step))
+        self._rejected.add(folder.identity(folder.files))
+        self._skip(step, fault)
 
     def begin(self, start: str | None, step: int, record: dict[str, Any]) -> None:
         """The run begins at `step`, from the checkpoint `start`, which has this `record`."""
@@ -66,9 +76,8 @@ class RunFolder:
             self._line |= earlier.intersection(record.get("line", earlier))
         elif (last := max(self._damaged, default=0)) > step:
             raise DamagedCheckpointError(
-                f"{self.checkpoint(last)} lacks {self._damaged[last]}, and the run would go back "
-                f"to step {step}. Restore the file, delete that checkpoint, or use another "
-                "output_dir"
+                f"{self._damaged[last]}, and the run would go back to step {step}. Restore the "
+                "file, delete that checkpoint, or use another output_dir"
             )
 
     def claim(self, step: int) -> dict[str, Any]:
@@ -107,8 +116,17 @@ class RunFolder:
                 return str(beside)
         return recorded
 
+    def _skip(self, step: int, fault: str) -> None:
+        if self._damaged.get(step) != fault:
+            _log.warning("a checkpoint is skipped: %s", fault)
+        self._damaged[step] = fault
+
     def _is_complete(self, step: int) -> bool:
-        return is_complete(StoredFolder(self._client, self.checkpoint(step)))
+        folder = StoredFolder(self._client, self.checkpoint(step))
+        return is_complete(folder) and not self._is_rejected(folder)
+
+    def _is_rejected(self, folder: StoredFolder) -> bool:
+        return folder.identity(folder.files) in self._rejected
 
     def _steps(self) -> set[int]:
         self._client.expect_store()

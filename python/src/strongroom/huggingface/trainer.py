@@ -27,7 +27,7 @@ from strongroom.checkpoint.location import Location, locate
 from strongroom.client import default_client
 from strongroom.errors import DamagedCheckpointError
 from strongroom.huggingface import rehearsal
-from strongroom.huggingface.folder import StoredFolder, save
+from strongroom.huggingface.folder import DamagedFileError, StoredFolder, save
 from strongroom.huggingface.logs import Logs
 from strongroom.huggingface.overrides import Call, replaced
 from strongroom.huggingface.preemption import on_sigterm, shield_workers
@@ -109,6 +109,7 @@ class Trainer(WithTrl):
         with on_sigterm(lambda: setattr(self, "_is_preempted", True)), ExitStack() as stack:
             stack.enter_context(self._downloads)
             stack.callback(self._upload_logs)
+            self._run = RunFolder(self._client, locate(self.args.output_dir))
             self._begin(call["resume_from_checkpoint"])
             call["resume_from_checkpoint"] = self._fetched
             # The ranks of a node have the same access key.
@@ -218,15 +219,8 @@ class Trainer(WithTrl):
 
     def _begin(self, wanted: Any) -> None:
         """Fetches the checkpoint to resume from, and finds the best checkpoint so far."""
-        run = self._run = RunFolder(self._client, locate(self.args.output_dir))
-        newest = self._ranks.first(run.find_newest)
-        if wanted is True:
-            wanted = newest and run.checkpoint(newest)
-        start = folder = str(wanted) if wanted else None
-        if start and "://" in start:
-            folder = self._on_each_node(partial(self._download, locate(start)))
-        elif start:
-            note_local_model(start)
+        run = self._run
+        start, folder = self._fetch_newest() if wanted is True else self._fetch(wanted)
         state = json.loads(Path(folder, STATE).read_text()) if folder else {}
         step, record = state.get("global_step", 0), state.get("stateful_callbacks", {}).get(KEY, {})
         self._ranks.first(lambda: run.begin(start, step, record))
@@ -237,6 +231,36 @@ class Trainer(WithTrl):
         self._start, self._fetched, self._best = start, folder, None
         if start and (best := record.get("best") or state.get("best_model_checkpoint")):
             self._best = self._ranks.first(lambda: run.find_best(best, start, record))
+
+    def _fetch(self, wanted: Any) -> tuple[str | None, str | None]:
+        """The checkpoint that the program has chosen, if any, and its local folder."""
+        self._ranks.first(self._run.find_newest)
+        start = folder = str(wanted) if wanted else None
+        if start and "://" in start:
+            folder = self._on_each_node(partial(self._download, locate(start)))
+        elif start:
+            note_local_model(start)
+        return start, folder
+
+    def _fetch_newest(self) -> tuple[str | None, str | None]:
+        """The newest intact checkpoint and its local folder. Only a download checks the bytes."""
+        run = self._run
+        faults: list[str] = []
+
+        def download(place: Location, local: Path) -> None:
+            try:
+                self._download(place, local)
+            except DamagedFileError as error:
+                faults.append(error.fault)
+
+        while step := self._ranks.first(run.find_newest):
+            folder = self._on_each_node(partial(download, run.checkpoint(step)))
+            fault = max(self._ranks.each(lambda: faults.pop() if faults else ""))
+            if not fault:
+                return str(run.checkpoint(step)), folder
+            self._downloads.close()
+            self._ranks.first(partial(run.reject, step, fault))
+        return None, None
 
     def _download(self, place: Location, local: Path) -> None:
         folder = StoredFolder(self._client, place)
