@@ -24,5 +24,6 @@ def _check(event: str, arguments: tuple[Any, ...]) -> None:
         raise ValueError(
             f"an address would become the unencrypted local folder {path}. To save to the store, "
             "use strongroom.checkpoint.Writer, strongroom.huggingface.Trainer or "
-            "strongroom.huggingface.save_pretrained(model, address)"
+            "strongroom.huggingface.save_pretrained(model, address). With that Trainer, write "
+            "files of your own in an override of _save, which gets a local folder"
         )
