@@ -4,10 +4,12 @@ use super::description::ClusterDescription;
 use super::remote::{Server, on_each, servers_of};
 use super::root_key;
 use super::server_config::FoundConfig;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use ca::{Identity, PeerCertificate};
 use messages::admin::ServerRole;
+use rustls::pki_types::CertificateDer;
 use std::collections::{BTreeMap, BTreeSet};
-use types::NodeId;
+use types::{ClusterId, NodeId};
 
 /// What was found of a server that the cluster has, and the file keeps.
 #[derive(Clone, Debug)]
@@ -31,25 +33,63 @@ pub(crate) struct ServerFiles {
     pub(crate) lacks_root_key: bool,
 }
 
-/// `node_of` gives the id of a server that the cluster has.
+/// The server that the cluster expects on a machine.
+pub(super) struct ExpectedServer {
+    pub(super) node: NodeId,
+    /// False for a gateway without a recorded address, which may be any such gateway.
+    pub(super) is_certain: bool,
+}
+
+/// Looks at the servers that the cluster has. Fails if a machine shows the folder of another server.
 pub(super) fn inspect(
     wanted: &ClusterDescription,
-    node_of: impl Fn(Server<'_>) -> Option<NodeId> + Sync,
+    cluster: ClusterId,
+    known: impl Fn(Server<'_>) -> Option<ExpectedServer> + Sync,
 ) -> Result<BTreeMap<NodeId, Inspection>> {
-    let mut servers = servers_of(wanted);
-    servers.retain(|server| !server.machine.leaving);
-    let found = on_each(&servers, |server| {
-        let Some(node) = node_of(server) else {
+    let found = on_each(&servers_of(wanted), |server| {
+        let Some(known) = known(server) else {
             return Ok(None);
         };
-        let found = look(server, wanted);
+        let certificate = server.certificate();
+        if let Some((_, holder)) = &certificate {
+            refuse_stranger(server, &holder.identity, cluster, &known)?;
+        }
+        if server.machine.leaving {
+            return Ok(None);
+        }
+        let found = look(server, certificate, wanted);
         let found = found.unwrap_or_else(|error| Inspection::Unknown(error.to_string()));
-        Ok(Some((node, found)))
+        Ok(Some((known.node, found)))
     })?;
     Ok(found.into_iter().flatten().collect())
 }
 
-fn look(server: Server<'_>, wanted: &ClusterDescription) -> Result<Inspection> {
+/// The steps would stop, erase or certify whichever server is in the folder.
+fn refuse_stranger(
+    server: Server<'_>,
+    found: &Identity,
+    cluster: ClusterId,
+    known: &ExpectedServer,
+) -> Result<()> {
+    let is_same_node = !known.is_certain || found.node == Some(known.node);
+    ensure!(
+        found.cluster == cluster && found.role == server.role.into() && is_same_node,
+        "nothing was changed, because {} is the certificate of {}, and not of {} of this cluster. Correct `shell` or \
+         `data` in [commands]. If the machine has another use now, revoke its former server and run `strongroom deploy apply` again:\n  \
+         strongroom server revoke {}",
+        server.certificate_file(),
+        found.uri(),
+        known.node,
+        known.node.number()
+    );
+    Ok(())
+}
+
+fn look(
+    server: Server<'_>,
+    certificate: Option<(CertificateDer<'static>, PeerCertificate)>,
+    wanted: &ClusterDescription,
+) -> Result<Inspection> {
     if !server.listens() {
         return Ok(Inspection::Offline);
     }
@@ -59,7 +99,6 @@ fn look(server: Server<'_>, wanted: &ClusterDescription) -> Result<Inspection> {
     else {
         return Ok(Inspection::Elsewhere);
     };
-    let certificate = server.certificate();
     let (der, held) =
         certificate.with_context(|| format!("{} cannot be read", server.certificate_file()))?;
     let lacks_root_key = server.role == ServerRole::Metadata

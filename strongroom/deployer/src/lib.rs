@@ -10,8 +10,9 @@
 //! `whereabouts` and `moves` follow servers to new addresses. `inspection` reads their files, and `server_config`
 //! changes them. `first_attempt` goes on with a first `apply` that got stuck. `root_key` sets up root keys.
 //! `restorable` guards the disks of a lost cluster, and waits for the copy of the metadata.
-//! `take_back` replaces the servers of reinstalled machines. `restore` brings the cluster of a file back after its
-//! metadata servers were lost. `upgrade` is `strongroom upgrade`, which restarts the servers of a file in turn.
+//! `take_back` replaces the servers of reinstalled machines, and `former_servers` stops and erases removed ones.
+//! `restore` brings the cluster of a file back after its metadata servers were lost.
+//! `upgrade` is `strongroom upgrade`, which restarts the servers of a file in turn.
 
 // For its `eprintln!`, which escapes what could steer a terminal.
 #[macro_use]
@@ -25,6 +26,7 @@ mod description;
 mod devices;
 mod disk_folders;
 mod first_attempt;
+mod former_servers;
 mod haproxy;
 mod inspection;
 mod layout_check;
@@ -289,8 +291,12 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
         take_back::refuse_lost_servers(wanted, state, target.cluster_id()?)?;
         // Those steps change the files of servers.
         if first.is_empty() {
-            state.inspections = inspection::inspect(wanted, |server| {
-                Some(state.find(server.machine, server.role)?.node)
+            state.inspections = inspection::inspect(wanted, target.cluster_id()?, |server| {
+                let known = state.find(server.machine, server.role)?;
+                Some(inspection::ExpectedServer {
+                    node: known.node,
+                    is_certain: known.address.is_some(),
+                })
             })?;
         }
     }
@@ -300,6 +306,7 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
     plan.shared_devices = devices::notes(wanted, state.as_ref())?;
     if let Some(state) = &state {
         take_back::refuse_former(wanted, state)?;
+        former_servers::add_steps(&mut plan, wanted, state, target)?;
         let disks = layout_check::FutureDisks::new(wanted, state);
         disks.check_drains()?;
         let (step, notes) = disks.plan_profile()?;

@@ -12,11 +12,13 @@ use server::certificates::greeting::Greeter;
 use std::collections::{BTreeMap, BTreeSet};
 use types::cluster_settings::SettingsReport;
 use types::profile::DiskClass;
-use types::{DiskId, HostAddress, NodeId, Profile};
+use types::{ClusterId, DiskId, HostAddress, NodeId, Profile};
 
 /// A cluster as it is.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClusterState {
+    /// `None`: there is no cluster yet.
+    pub(super) id: Option<ClusterId>,
     pub(super) servers: Vec<KnownServer>,
     /// The roles of removed and revoked servers.
     pub(super) former: BTreeSet<ServerRole>,
@@ -157,6 +159,7 @@ pub(super) fn read(target: &Cluster, wanted: &ClusterDescription) -> Result<Opti
     let readers = members.iter().filter(|member| member.reader);
     let learners = members.iter().filter(|it| !it.reader && !it.voter);
     let mut state = ClusterState {
+        id: Some(target.cluster_id()?),
         spinning: spinning.flat_map(|of| &of.disks).copied().collect(),
         members: members.iter().map(|member| member.node).collect(),
         readers: readers.map(|member| member.node).collect(),

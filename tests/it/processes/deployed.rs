@@ -2,6 +2,7 @@
 
 mod edits;
 mod first_attempt;
+mod former_servers;
 
 use super::SOON;
 use super::hall::Hall;

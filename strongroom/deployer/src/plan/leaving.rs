@@ -5,8 +5,9 @@ use crate::description::{Machine, ROLES};
 use crate::remote::Server;
 use crate::state::ClusterState;
 use crate::steps::{Input, Step};
+use ca::{Identity, Role};
 use messages::admin::ServerRole;
-use types::NodeId;
+use types::{ClusterId, NodeId};
 
 impl Planner<'_> {
     pub(super) fn drain(&mut self, machine: &Machine, node: NodeId, state: &ClusterState) {
@@ -120,13 +121,13 @@ impl Planner<'_> {
             self.plan.replaces_ring_key |= role == ServerRole::Metadata;
             let stop = self.commands.stop.clone();
             self.service("stops", &stop, (machine, role));
-            if role == ServerRole::Metadata {
+            if let (ServerRole::Metadata, Some(cluster)) = (role, state.id) {
                 let left = Server {
                     commands: self.commands,
                     machine,
                     role,
                 };
-                self.plan.steps.push(left.erasure(server.node));
+                self.plan.steps.push(left.erasure(cluster, server.node));
             }
         }
     }
@@ -134,11 +135,16 @@ impl Planner<'_> {
 
 impl Server<'_> {
     /// Has a removed and stopped metadata server erase what it has not erased by itself, and name what stays.
-    pub(crate) fn erasure(&self, node: NodeId) -> Step {
+    pub(crate) fn erasure(&self, cluster: ClusterId, node: NodeId) -> Step {
+        let command = self.erasure_command(cluster, node);
+        self.step("erases its keys, rows and log", command, Input::Nothing)
+    }
+
+    pub(super) fn erasure_command(&self, cluster: ClusterId, node: NodeId) -> String {
         let config = self.config_file();
         let is_gone = self.commands.as_user(&["test", "!", "-e", &config]);
-        let words = ["metadata", "--config", &config, "--removed", &node.number()];
-        let command = format!("{is_gone} || {}", self.commands.program(&words));
-        self.step("erases its keys, rows and log", command, Input::Nothing)
+        let removed = Identity::server(cluster, Role::Metadata, node).uri();
+        let words = ["metadata", "--config", &config, "--removed", &removed];
+        format!("{is_gone} || {}", self.commands.program(&words))
     }
 }

@@ -53,7 +53,14 @@ impl Planner<'_> {
         state: &ClusterState,
     ) -> Vec<String> {
         let mut commands = removal(known, state);
-        commands.extend(self.server(machine, known.role).retirement());
+        let server = self.server(machine, known.role);
+        let [stop, set_aside] = server.retirement();
+        commands.push(stop);
+        if let (ServerRole::Metadata, Some(cluster)) = (known.role, state.id) {
+            let erasure = server.erasure_command(cluster, known.node);
+            commands.push(format!("{}: {erasure}", machine.name));
+        }
+        commands.push(set_aside);
         commands
     }
 
@@ -144,8 +151,12 @@ fn removal(known: &KnownServer, state: &ClusterState) -> Vec<String> {
     let number = known.node.number();
     let used = state.disks.iter();
     let used = used.filter(|disk| disk.node == known.node && disk.slots > 0);
-    let mut commands =
-        Vec::from_iter(used.map(|it| format!("strongroom disk drain {}", it.disk.number())));
+    let mut commands = Vec::from_iter(used.map(|it| {
+        format!(
+            "strongroom disk drain {}  # if need be, add servers first",
+            it.disk.number()
+        )
+    }));
     let when = if commands.is_empty() {
         ""
     } else {

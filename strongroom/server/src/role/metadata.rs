@@ -48,7 +48,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use types::cluster_settings::Setting;
-use types::{HostAddress, NodeId};
+use types::{ClusterId, HostAddress, NodeId};
 
 /// How often a new server looks whether it is a member.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -66,8 +66,8 @@ pub struct Options {
     config: Option<PathBuf>,
     /// The cluster has removed this server: erase its keys and rows, and end. For `deploy`, since a stopped server gets no
     /// notice
-    #[arg(long, value_name = "SERVER", hide = true)]
-    removed: Option<NodeId>,
+    #[arg(long, value_name = "IDENTITY", hide = true, value_parser = retirement::parse_server)]
+    removed: Option<(ClusterId, NodeId)>,
     #[command(flatten)]
     keys: MetadataArgs,
 }
@@ -418,8 +418,8 @@ pub fn run(options: Options) -> Result<()> {
         return Ok(());
     };
     let _lock = home.lock()?;
-    if let Some(node) = options.removed {
-        retirement::mark(&home, node)?;
+    if let Some(server) = options.removed {
+        retirement::mark(&home, server)?;
     }
     retirement::finish(&home, &backups, trail)
 }
@@ -517,7 +517,8 @@ async fn serve_once(
         admin.shutdown().await;
     };
     if running.replica.registrar().is_removed() {
-        retirement::mark(&running.home, running.replica.node().id())?;
+        let cluster = running.replica.registrar().server().core.cluster_id()?;
+        retirement::mark(&running.home, (cluster, running.replica.node().id()))?;
         closing.await;
         return Ok(Ending::Removed(Some(running.stop_for_good().await)));
     }

@@ -14,7 +14,7 @@
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use ca::Identity;
-use disk::EngineChoice;
+use disk::{DiskIo, EngineChoice};
 use host::files::{self, FileAccess};
 use host::runtime::block_on;
 use host::server_folder::{SET_ASIDE, ServerFolder};
@@ -22,13 +22,18 @@ use metadata::server_secrets::ServerSecrets;
 use metadata::{Keyring, trail};
 use root_key::Patience;
 use seal::{RingKey, StorageKey};
-use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 use types::{ClusterId, NodeId};
 
 /// In the trail's folder.
 const SEALED_KEY: &str = "sealed-key";
+/// How long the trail's folder may stay locked, and how often it is tried.
+const UNLOCK_TIMEOUT: Duration = Duration::from_secs(30);
+const UNLOCK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a server knows that was running when it was removed.
 pub(super) enum LastTrail {
@@ -50,22 +55,30 @@ impl TrailKey {
     }
 }
 
+/// Reads a server's identity, as its certificate has it.
+pub(super) fn parse_server(text: &str) -> Result<(ClusterId, NodeId)> {
+    let server = Identity::parse(text).and_then(|it| Some((it.cluster, it.node?)));
+    server.context("this is not the identity of a server")
+}
+
 /// Records durably that the cluster has removed this server. The caller holds the folder's lock.
-pub(super) fn mark(home: &ServerFolder, node: NodeId) -> Result<()> {
-    let (folder, marker) = (home.folder().display(), home.removed_marker());
+pub(super) fn mark(home: &ServerFolder, removed: (ClusterId, NodeId)) -> Result<()> {
+    let (folder, (cluster, node)) = (home.folder().display(), removed);
     let Some(owner) = owner(home)? else {
         ensure!(
-            marker.exists(),
+            home.removed_marker().exists(),
             "{folder} has no certificate, so it is not known whether this is {node}; nothing was erased"
         );
         return Ok(());
     };
     ensure!(
-        owner.1 == node,
-        "{folder} holds {}, and not {node}; nothing was erased",
-        owner.1
+        owner == removed,
+        "{folder} holds {} of the cluster {}, and not {node} of {cluster}; nothing was erased",
+        owner.1,
+        owner.0
     );
-    files::write(&marker, marker_text(owner).as_bytes(), FileAccess::Public)
+    let text = marker_text(owner);
+    files::write(&home.removed_marker(), text.as_bytes(), FileAccess::Public)
 }
 
 /// The first server of every cluster has the same number.
@@ -124,6 +137,7 @@ fn pack_trail(home: &ServerFolder, key: Option<TrailKey>) -> Result<()> {
     if !has_trail(home)? || !home.secrets().try_exists()? {
         return Ok(());
     }
+    let folder = open_trail(home)?;
     let packed = block_on(async {
         let provider = seal::provider::default();
         let key = match key {
@@ -143,7 +157,6 @@ fn pack_trail(home: &ServerFolder, key: Option<TrailKey>) -> Result<()> {
             &key.sealed,
             FileAccess::Private,
         )?;
-        let folder = disk::open(&home.audit(), EngineChoice::Auto)?;
         Ok(trail::pack_all(folder, provider, key.plain).await?)
     });
     packed.with_context(|| {
@@ -153,6 +166,19 @@ fn pack_trail(home: &ServerFolder, key: Option<TrailKey>) -> Result<()> {
             home.audit().display()
         )
     })
+}
+
+/// The disk threads of the server that has just stopped end by themselves, and keep the folder locked until then.
+fn open_trail(home: &ServerFolder) -> Result<Arc<dyn DiskIo>> {
+    let deadline = Instant::now() + UNLOCK_TIMEOUT;
+    loop {
+        match disk::open(&home.audit(), EngineChoice::Auto) {
+            Err(error) if error.kind() == ErrorKind::ResourceBusy && Instant::now() < deadline => {
+                thread::sleep(UNLOCK_INTERVAL);
+            }
+            opened => return opened.with_context(|| format!("opening {}", home.audit().display())),
+        }
+    }
 }
 
 fn erase(home: &ServerFolder, kept: &[&Path]) -> Result<()> {

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use strongroom_tests::{Joined, wait_until};
 use tokio::task::block_in_place;
-use types::{NodeId, codec};
+use types::{ClusterId, NodeId, codec};
 
 const NAME: &str = "patient-miller";
 const SECRETS: [&str; 5] = ["root.key", "slot", "server.pem", "log", "sled"];
@@ -122,7 +122,7 @@ async fn a_removed_server_erases_its_keys_and_rows() {
 }
 
 /// A notice erases nothing if it comes from a gateway, names another server, or the members do not confirm it. Neither does the
-/// marker of another cluster, or another server's number. The next start finishes an erasure that was interrupted.
+/// marker of another cluster, or another server's identity. The next start finishes an erasure that was interrupted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_confirmed_removal_erases() {
     let mut cluster = Joined::start("retired-not", 2, 1, 1).unwrap();
@@ -136,13 +136,16 @@ async fn only_a_confirmed_removal_erases() {
     }
     block_in_place(|| {
         let home = cluster.folder("metadata-1");
-        let in_use = run_to_end(&cluster, &home, &["--removed", &id.to_string()]).unwrap_err();
-        assert!(in_use.contains("is in use"), "{in_use}");
-        cluster.metadata[1].1.stop().unwrap();
-        let other = run_to_end(&cluster, &home, &["--removed", &first.to_string()]).unwrap_err();
-        assert!(other.contains("nothing was erased"), "{other}");
         let own = CertificateDer::from_pem_file(home.join("server.pem")).unwrap();
         let of = Identity::from_certificate(&own).unwrap().cluster;
+        let uri = |of, node| Identity::server(of, Role::Metadata, NodeId::new(node)).uri();
+        let in_use = run_to_end(&cluster, &home, &["--removed", &uri(of, id)]).unwrap_err();
+        assert!(in_use.contains("is in use"), "{in_use}");
+        cluster.metadata[1].1.stop().unwrap();
+        for other in [uri(of, first), uri(ClusterId::new([0; 16]), id)] {
+            let refused = run_to_end(&cluster, &home, &["--removed", &other]).unwrap_err();
+            assert!(refused.contains("nothing was erased"), "{refused}");
+        }
         fs::write(home.join("removed"), format!("{} {id}", "0".repeat(32))).unwrap();
         cluster.metadata[1].1.start().unwrap();
         cluster.metadata[1].1.stop().unwrap();
