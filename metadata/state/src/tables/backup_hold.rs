@@ -14,8 +14,8 @@ pub struct BackupHoldRow {
     /// The newest complete scheduled backup.
     #[serde(default, skip_serializing_if = "is_default")]
     pub newest: Option<HoldingBackup>,
-    /// The backups before it, one for each other server. A new leader writes a backup at once, and even stopping the
-    /// servers for a restore changes the leader. So these hold until their regular successor would be due.
+    /// The backups before it, the oldest first. A new leader or a revoked server causes a backup at once, just when
+    /// operators may need an earlier one. So these hold until their regular successor would be due.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<HoldingBackup>,
     /// The version of the ring key, and the recovery key, that open the newest backup.

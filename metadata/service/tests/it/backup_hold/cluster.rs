@@ -111,7 +111,7 @@ async fn a_hold_ends_after_twice_the_interval() {
 #[tokio::test(start_paused = true)]
 async fn a_change_of_leader_does_not_shorten_a_hold() {
     let site = Site::with_held_object().await;
-    for server in [2, 3] {
+    for server in [2, 3, 1] {
         for command in [begin_on(server, "new leader"), complete("new leader")] {
             let recovery = &site.gateway.server.recovery;
             recovery.change_hold(command).await.unwrap();

@@ -29,7 +29,16 @@ impl World {
 
     pub(crate) fn scheduled_backup(&self, name: &str) {
         self.change_hold(begin(name));
+        self.complete_on_schedule(name);
+    }
+
+    /// The backup was due, so the leader ends the hold of the earlier ones.
+    fn complete_on_schedule(&self, name: &str) {
         self.change_hold(complete(name));
+        self.change_hold(HoldCommand::Expire {
+            began_before_ms: 0,
+            earlier_before_ms: u64::MAX,
+        });
     }
 
     fn hold_row(&self) -> BackupHoldRow {
@@ -119,6 +128,21 @@ fn an_unfinished_backup_replaces_no_complete_one() {
     }
 }
 
+/// However many backups come before their time, the row stays small, and the regular one goes on holding.
+#[test]
+fn extra_backups_do_not_end_a_hold() {
+    let mut world = World::new();
+    let blob = world.write_shards("deleted");
+    world.scheduled_backup("monday");
+    world.delete("deleted");
+    for _ in 0..20 {
+        world.change_hold(begin("extra"));
+        world.change_hold(complete("extra"));
+    }
+    assert_eq!(world.held_after_delay(), [blob].into());
+    assert_eq!(world.hold_row().earlier.len(), 8);
+}
+
 /// More blobs than one command takes are released, and those that the new backup names stay.
 #[test]
 fn many_blobs_are_released_in_steps() {
@@ -134,7 +158,7 @@ fn many_blobs_are_released_in_steps() {
         world.delete(name);
     }
     assert_eq!(world.held_after_delay().len(), blobs.len());
-    world.change_hold(complete("tuesday"));
+    world.complete_on_schedule("tuesday");
     let named = BTreeSet::from_iter(blobs.into_iter().step_by(2));
     assert_eq!(world.held_after_delay(), named);
 

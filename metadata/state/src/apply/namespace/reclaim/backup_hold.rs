@@ -29,6 +29,8 @@ use types::id::BlobId;
 
 /// Rows that holding a blob changes: its death, and its row among the held blobs.
 pub(super) const ROWS_OF_HOLDING: usize = 2;
+/// Bounds the row. The oldest backups are kept, because they undo the most.
+const MAX_EARLIER_BACKUPS: usize = 8;
 
 pub(in crate::apply) fn apply(
     txn: &mut Txn<'_>,
@@ -60,7 +62,7 @@ pub(in crate::apply) fn apply(
             if let Some(mut backup) = hold.writing.take_if(|it| it.name == *name) {
                 backup.completed = Some(revision);
                 hold.earlier.extend(hold.newest.take());
-                hold.earlier.retain(|it| it.server != backup.server);
+                hold.earlier.truncate(MAX_EARLIER_BACKUPS);
                 (hold.newest, hold.keys) = (Some(backup), (*ring, *recovery_key));
                 hold.check_again();
             }
