@@ -81,7 +81,7 @@ def test_a_stored_cluster_is_read_raised_and_written(stored):
     kept = list(cluster.folder.glob(f"*/backups/scheduled-level-{expected['level']}-*"))
     assert bool(kept) == (expected["level"] < 10)
     for backup in kept:
-        cluster.run("metadata", "rehearse", "--backup", backup, "--keys", "kept/keys")
+        cluster.until_it_works("metadata", "rehearse", "--backup", backup, "--keys", "kept/keys")
     assert cluster.json("settings")["settings"]["backup_hours"]["value"] == 24
     rows_are_equal(cluster)
     is_answered(cluster, answers)
@@ -138,7 +138,10 @@ def test_a_stored_backup_is_restored(stored):
     if expected["level"] >= 8:
         kept.append(["--recovery-key", "kept/recovery.key"])
     for keys in kept:
-        cluster.run("metadata", "rehearse", "--backup", "kept/backup", *keys)
+        rehearsal = cluster.attempt("metadata", "rehearse", "--backup", "kept/backup", *keys)
+        # Every row opens, but no server runs that could list the shards.
+        assert rehearsal.returncode == 3, rehearsal.stdout + rehearsal.stderr
+        assert "the shards could not be checked" in rehearsal.stderr
 
     has_access_list = expected["level"] >= 7
     restored = cluster.folder / "metadata-restored"

@@ -76,6 +76,9 @@ async fn backups_are_made_by_schedule() {
     let rehearsed: Value = serde_json::from_slice(&rehearsed.unwrap().stdout).unwrap();
     assert_eq!(rehearsed["damaged"], 0);
     assert!(rehearsed["objects"].as_u64() >= Some(2), "{rehearsed}");
+    let mistyped = ["metadata", "rehearse", "--data", home, "--cluster", "typo"];
+    let unchecked = place::output(&place::program().unwrap(), &mistyped).unwrap();
+    assert_eq!(unchecked.status.code(), Some(3), "{unchecked:?}");
 
     let backups = cluster.folder("metadata-0").join("backups");
     fs::remove_dir_all(&backups).unwrap();

@@ -107,8 +107,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     removed.with_context(|| format!("removing {}", scratch.display()))?;
     report(options.cluster.json, &outcome, &shards)?;
     outcome.trial.ensure_intact()?;
-    let is_unanswered = shards.as_ref().is_err_and(anyhow::Error::is::<NoAnswer>);
-    attention_if(is_unanswered, "a disk has not listed its shards")?;
+    let is_unchecked = shards.is_err() && options.cluster.is_named();
+    attention_if(is_unchecked, "the shards could not be checked")?;
     let is_lacking = shards.is_ok_and(|shards| !shards.is_clean());
     attention_if(is_lacking, "some objects could not be read after a restore")
 }
@@ -265,10 +265,7 @@ async fn restore_into(
 
 /// Compares restored rows with the shards that the cluster's disks have now.
 pub fn check_shards(store: &Store, of: ClusterId, cluster: &Cluster) -> Result<ShardCheck> {
-    ensure!(
-        cluster.file().exists(),
-        "name a connection file with --cluster"
-    );
+    ensure!(cluster.is_named(), "name a connection file with --cluster");
     ensure!(
         cluster.cluster_id()? == of,
         "the connection file is of another cluster"
