@@ -62,7 +62,7 @@ fn every_operation_has_a_row() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_way_is_closed_and_recorded() {
     let webhook = Webhook::start().await;
-    let site = Site::start(webhook.address).await;
+    let site = Site::start("gate", webhook.address).await;
     let mut findings = Findings::default();
     let closed = join_all(Closing::ALL.map(|closing| closed_scene(&site, closing))).await;
     let (scenes, before): (Vec<Scene>, Vec<Findings>) = closed.into_iter().unzip();

@@ -30,7 +30,7 @@ const DONE_BEFORE: [(&str, &str); 8] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_writes_get_the_first_answer() {
     let webhook = Webhook::start().await;
-    let site = Site::start(webhook.address).await;
+    let site = Site::start("gate-repetitions", webhook.address).await;
     let (once, often) = tokio::join!(
         Scene::open(&site, Closing::Open, "once"),
         Scene::open(&site, Closing::Open, "often"),

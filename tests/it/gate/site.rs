@@ -43,13 +43,13 @@ pub(super) struct Person {
 }
 
 impl Site {
-    pub(super) async fn start(webhook: SocketAddr) -> Self {
+    pub(super) async fn start(name: &str, webhook: SocketAddr) -> Self {
         let audited = Machines {
             keys: &["audit = true"],
             ..Machines::default()
         };
         let cluster = block_in_place(|| {
-            let mut cluster = Joined::start_on("gate", audited, 1, 1, 1).unwrap();
+            let mut cluster = Joined::start_on(name, audited, 1, 1, 1).unwrap();
             let target = format!("webhooks.indexer.address = \"http://{webhook}/\"");
             cluster.configure("gateway", "gateway", &target).unwrap();
             cluster.gateway.stop().unwrap();
