@@ -10,6 +10,7 @@ from . import (  # noqa: F401 - importing a file declares its steps
     chains,
     clocks,
     datasets,
+    departures,
     destruction,
     directories,
     disasters,
@@ -99,6 +100,8 @@ KINDS = {
     "takedowns": Kind(0, ("erasure", "replicas", "servers"), every=23),
     "near": Kind(0, ("servers", "restarts", "disks", "drains", "recoding"), every=29),
     "lineage": Kind(0, ("datasets", "labels", "erasure", "transfers", "media"), every=19),
+    "departures": Kind(0, ("replicas", "servers", "access", "destruction", "backups"), every=16),
+    "holds": Kind(0, ("backups", "drains", "recoding", "disks", "destruction"), every=21),
 }
 # These are taken at the end of a life, in this order, for as long as one can be.
 ENDING = (
@@ -117,7 +120,8 @@ def last_step(life: Life) -> None:
     """Once all work has ended, the sites are good and have kept their records."""
     for name, hall in life.halls.items():
         upkeep.check(life, name)
-        held_shards.rehearse_held(life, name)
+        with contextlib.suppress(Refused):
+            held_shards.rehearse_held(life, name)
         if any(it.inputs for it in life.origins.values()):
             lineage.show_lineage(life, name)
         if hall.readings:

@@ -112,7 +112,7 @@ def own_lists(life: Life) -> Iterator[tuple[str, str, str]]:
 
 
 @step("protection", 2, own_lists)
-def import_with_own_list(life: Life, name: str, content: str, file: str = "SHA256SUMS") -> None:
+def import_with_own_list(life: Life, name: str, content: str, file: str) -> None:
     """The command does not name the list."""
     sums = f"{hashlib.sha256(b'intact').hexdigest()}  x\n"
     folder = deliver(life, {"x": content.encode(), file: sums.encode()})
