@@ -29,6 +29,8 @@ LISTS = {
     "from the top": {"train/checksums.txt": sums("train/a", "train/d/b")},
     "of Windows": {"train/Sha256Sum.TXT": sums(r"D:\set\TRAIN\a", r"D:\set\TRAIN\d\b")},
     "beside the folder": {"sums/train.sha256": sums("train/a", "train/d/b")},
+    "named after the folder": {"train.sha256": sums("a", "./d/b")},
+    "in one word": {"sha256checksums.txt": sums("./train/a", "./train/d/b")},
     "upwards": {"sums/train.sha256": sums("../train/a", "../train/d/b")},
     "a table": {"train/checksums.csv": f"File;SHA-256\r\na;{A}\r\nd/b;{B}\r\n".encode("utf-16")},
     "one a file": {"train/a.sha256": f"{A} *a".encode(), "train/d/b.sha256": f"{B}\n".encode()},

@@ -89,7 +89,9 @@ impl FoundLists {
             let is_whole = given.is_none() && kind == ListName::General && !file.name.contains('/');
             let summary = reader.read(&file, kind, is_whole).with_context(|| {
                 let (name, source) = (&file.name, source.describe());
-                format!("reading {name} of {source}, which is used unless you add --exclude")
+                format!(
+                    "reading {name} of {source}, which is used unless you add --exclude /{name}"
+                )
             })?;
             reader.summaries.lock().push(file.name, &summary)
         })?;

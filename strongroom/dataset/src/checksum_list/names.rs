@@ -74,7 +74,7 @@ pub(super) fn is_list_or_signature(path: &str) -> bool {
     ListName::of(signed.unwrap_or(path)).is_some()
 }
 
-/// The file that a checksum without a name belongs to: `a.tar` for `d/a.tar.sha256`.
+/// The file or folder that a list is named after: `a.tar` for `d/a.tar.sha256`.
 pub(super) fn companion(path: &str) -> Option<&str> {
     let name = path.rsplit('/').next()?;
     let (companion, _) = name.strip_suffix(".txt").unwrap_or(name).rsplit_once('.')?;
@@ -83,7 +83,9 @@ pub(super) fn companion(path: &str) -> Option<&str> {
 
 fn is_plain(word: &str) -> bool {
     let (stem, had_sums) = without_sums(word);
-    (had_sums && matches!(stem, "check" | "sha")) || ALGORITHMS.iter().any(|it| it.1 == stem)
+    // NCBI calls its lists `md5checksums.txt`.
+    let algorithm = stem.strip_suffix("check").unwrap_or(stem);
+    (had_sums && matches!(stem, "check" | "sha")) || ALGORITHMS.iter().any(|it| it.1 == algorithm)
 }
 
 fn is_other(word: &str) -> bool {
@@ -105,7 +107,7 @@ mod tests {
 
     #[test]
     fn lists_are_known_by_their_names() {
-        let general = "SHA256SUMS d/sha256sums.txt Md5Sum.TXT SHA-256.txt CHECKSUMS checksums.sha512 md5_checksums.txt SHASUMS";
+        let general = "SHA256SUMS d/sha256sums.txt Md5Sum.TXT SHA-256.txt CHECKSUMS checksums.sha512 md5_checksums.txt md5checksums.txt SHASUMS";
         let specific = "a.tar.sha256 train.MD5 train_md5sums.txt SHA256SUMS-train md5_train.txt checksums.csv hashes.txt MD5SUMS.sha256";
         let none = "a.txt md5/0001 sha256-9f86 checksums.py SHA256SUMS.asc ._MD5SUMS md5sums/ b2.txt check.txt sum.txt .txt";
         for (names, kind) in [

@@ -656,7 +656,7 @@ fn print_summary(
             text += &totals.exceptions();
         }
         None if import.source.folder().is_some() => {
-            text += "\nthere is no list of checksums, so nothing shows that the folder is complete"
+            text += "\nno list of checksums was used, so nothing shows that the folder is complete"
         }
         _ => {}
     }

@@ -130,7 +130,7 @@ function result({ delivery, is_running, progress, findings, finding_count, notes
           ),
         isDone &&
           summary?.checksums === null &&
-          h('p', {}, 'There is no list of checksums, so nothing shows that the supplier’s folder is complete.'),
+          h('p', {}, 'No list of checksums was used, so nothing shows that the supplier’s folder is complete.'),
         isDone &&
           summary?.checksums &&
           summary.unlisted_files > 0 &&
