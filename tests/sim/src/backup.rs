@@ -7,13 +7,14 @@ use disk::DiskIo;
 use disk::sim::SimDisk;
 use futures::future::BoxFuture;
 use messages::recoding::KeptBackup;
-use metadata::command::{Command, NamespaceCommand, Proposal};
+use metadata::command::{Command, HoldCommand, NamespaceCommand, Proposal};
 use metadata::raft::{BackupDescription, Restore};
 use metadata::{ArchivedGroupTable, BackupCensus, ReplicatedLog, Reply, Store};
 use parking_lot::Mutex;
 use seal::StorageKey;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(crate) struct Backup {
     about: BackupDescription,
@@ -40,10 +41,31 @@ impl Fleet {
         let disk: Arc<dyn DiskIo> = Arc::new(SimDisk::new(0));
         let (provider, ring) = (seal::provider::default(), &self.rings[0]);
         let leader = self.leader().await;
+        // A hold would hide the planted bugs.
+        let is_scheduled = self.plant.is_none();
+        let (name, server) = ("scheduled".to_owned(), leader.raft().id());
+        if is_scheduled {
+            let name = name.clone();
+            self.change_hold(HoldCommand::Begin { name, server }).await;
+        }
         let written = leader
             .raft()
             .backup_onto(Arc::clone(&disk), provider, ring, CLUSTER);
-        let about = written.await.ok()?;
+        let about = written.await.ok();
+        if is_scheduled {
+            let end = match about {
+                Some(BackupDescription {
+                    ring, recovery_key, ..
+                }) => HoldCommand::Complete {
+                    name,
+                    ring,
+                    recovery_key,
+                },
+                None => HoldCommand::Abandon { name },
+            };
+            self.change_hold(end).await;
+        }
+        let about = about?;
         if self.plant != Some(Plant::ForgottenBackups) {
             self.backups.0.lock().push(KeptBackup {
                 name: about.entry.to_string(),
@@ -53,6 +75,14 @@ impl Fleet {
             });
         }
         Some(Backup { about, disk })
+    }
+
+    /// Repeats the command until it is applied.
+    pub(crate) async fn change_hold(&self, command: HoldCommand) {
+        let command = Command::Namespace(NamespaceCommand::Hold(command));
+        while self.propose(command.clone()).await.is_err() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
     }
 
     /// Removes every server, and starts one from a backup and from what storage servers have noted since.

@@ -18,7 +18,7 @@ const OFTEN: Duration = Duration::from_secs(20);
 
 impl Run {
     /// Restores the metadata servers from a backup. Everything in the backup must be readable, also if it was recoded
-    /// since. Data that the backup does not know must stay until deletions are released.
+    /// or deleted since. Data that the backup does not know must stay until deletions are released.
     pub(crate) async fn restore(&mut self) -> Result<(), String> {
         self.heal().await?;
         let Some(backup) = self.world.fleet.backup().await else {
@@ -48,10 +48,13 @@ impl Run {
         } else {
             // The backup does not know the objects that are written now.
             reader.clone().work(self.dice.split(), BEHIND_BACKUP).await;
+            if watch.is_backup_held() {
+                tokio::time::sleep(RECLAIMED).await;
+            }
         }
         reader.client.shutdown().await;
         self.world.fleet.look().await;
-        if !watch.kept_blobs().is_superset(&kept) {
+        if !watch.is_backup_held() && !watch.kept_blobs().is_superset(&kept) {
             // Disks have deleted data that the backup needs, so it is too old.
             return Ok(());
         }

@@ -7,7 +7,7 @@ use crate::fleet::{Fleet, cache};
 use crate::invariant::{self, Event, Holds, Invariant, Seen, Server, Stored};
 use messages::upkeep::DeleteTask;
 use metadata::Store;
-use metadata::tables::{ABSENCES, BLOBS, CLOCK, RING_KEY};
+use metadata::tables::{ABSENCES, BACKUP_HOLD, BLOBS, CLOCK, RING_KEY};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -143,6 +143,14 @@ impl Watch {
         let blobs = blobs.map(|row| row.expect("a row of ours"));
         let kept = blobs.filter(|(_, blob)| blob.condemned.is_none());
         kept.map(|(id, _)| id).collect()
+    }
+
+    /// Whether the disks have to keep everything that the scheduled backup names.
+    pub(crate) fn is_backup_held(&self) -> bool {
+        let inner = self.0.lock();
+        let hold = BACKUP_HOLD.get(inner.chronicle.rows(), &());
+        let newest = hold.expect("a row of ours").and_then(|hold| hold.newest);
+        newest.is_some_and(|backup| backup.released_early.is_none())
     }
 
     pub(crate) fn is_any_absent(&self) -> bool {
