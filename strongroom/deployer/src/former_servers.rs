@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::remote::{Server, on_each, servers_of};
 use super::state::ClusterState;
 use super::steps::{Input, Step};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use cli::client::cluster::Cluster;
 use client::RemoteMetadata;
 use messages::AdminService;
@@ -62,6 +62,10 @@ fn remaining_steps(
         return Ok(Vec::new());
     }
     let identity = server.certificate().map(|(_, holder)| holder.identity);
+    ensure!(
+        identity.is_some() || !is_metadata,
+        "its certificate is not known"
+    );
     let node = identity
         .filter(|identity| identity.cluster == cluster)
         .and_then(|identity| identity.node);

@@ -1,6 +1,6 @@
 //! Asks the machines what the cluster does not know of its servers: their configuration, certificate and root key.
 
-use super::description::ClusterDescription;
+use super::description::{ClusterDescription, ROLES};
 use super::remote::{Server, on_each, servers_of};
 use super::root_key;
 use super::server_config::FoundConfig;
@@ -46,7 +46,18 @@ pub(super) fn inspect(
     cluster: ClusterId,
     known: impl Fn(Server<'_>) -> Option<ExpectedServer> + Sync,
 ) -> Result<BTreeMap<NodeId, Inspection>> {
-    let found = on_each(&servers_of(wanted), |server| {
+    let mut servers = servers_of(wanted);
+    // A machine leaves with all its servers, whichever roles the file gives it.
+    for machine in wanted.machines.iter().filter(|machine| machine.leaving) {
+        let unlisted = ROLES.into_iter().filter(|it| !machine.roles.contains(it));
+        let commands = &wanted.commands;
+        servers.extend(unlisted.map(|role| Server {
+            commands,
+            machine,
+            role,
+        }));
+    }
+    let found = on_each(&servers, |server| {
         let Some(known) = known(server) else {
             return Ok(None);
         };
@@ -82,6 +93,15 @@ fn refuse_stranger(
         known.node,
         known.node.number()
     );
+    if let Some(node) = found.node {
+        ensure!(
+            node == known.node || !server.machine.leaving,
+            "nothing was changed, because the cluster has no address of {node}, and would remove {} in its place. Stop the \
+             gateway, delete its machine from the file, and remove it yourself:\n  strongroom server rm {}",
+            known.node,
+            node.number()
+        );
+    }
     Ok(())
 }
 

@@ -289,16 +289,17 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
     if let Some(state) = &mut state {
         first = moves::of_other_servers(wanted, state, target)?;
         take_back::refuse_lost_servers(wanted, state, target.cluster_id()?)?;
-        // Those steps change the files of servers.
-        if first.is_empty() {
-            state.inspections = inspection::inspect(wanted, target.cluster_id()?, |server| {
-                let known = state.find(server.machine, server.role)?;
-                Some(inspection::ExpectedServer {
-                    node: known.node,
-                    is_certain: known.address.is_some(),
-                })
-            })?;
-        }
+        state.inspections = inspection::inspect(wanted, target.cluster_id()?, |server| {
+            // Those steps change the files of the servers that stay.
+            if !first.is_empty() && !server.machine.leaving {
+                return None;
+            }
+            let known = state.find(server.machine, server.role)?;
+            Some(inspection::ExpectedServer {
+                node: known.node,
+                is_certain: known.address.is_some(),
+            })
+        })?;
     }
     let mut plan = plan::plan(wanted, state.as_ref());
     plan.steps.splice(..0, first);
