@@ -183,6 +183,7 @@ HALF = ["model.fp16-00001-of-00001.safetensors", "model.safetensors.index.fp16.j
         (shards(2), [], list(OLD)),
         (["model.safetensors", "pytorch_model.bin"], ["head.safetensors", *HALF], shards(2)),
         ([], shards(2), HALF),
+        ([], ["model.safetensors"], ["model.bin"]),
         (HALF, ["model.safetensors"], ["model.fp16.safetensors"]),
         (["a/model.safetensors"], ["model.safetensors"], ["a/pytorch_model.bin"]),
         (["added_tokens.json", "chat_template.jinja"], list(OLD), ["tokenizer_config.json"]),

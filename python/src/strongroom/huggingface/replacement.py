@@ -42,7 +42,10 @@ def _outdated_beside(old: set[str], new: set[str]) -> set[str]:
     for name in new:
         if weights := WEIGHTS.fullmatch(unsharded(name)):
             model, variant = weights["model"], weights["variant"] or ""
-            same |= {weights[0], f"{model.removeprefix('pytorch_')}{variant}.safetensors"}
+            same.add(weights[0])
+            # Transformers does not know this name, so it stands for no other weights.
+            if name != "model.bin":
+                same.add(f"{model.removeprefix('pytorch_')}{variant}.safetensors")
     found = {name for name in old if unsharded(name) in same}
     if has_whole_model(new):
         found |= old & ADAPTER
