@@ -134,7 +134,10 @@ def test_only_an_offloaded_model_keeps_its_download() -> None:
     assert not kept()
 
 
-def test_a_checkpoint_that_fewer_ranks_save_again_is_complete(store: Store) -> None:
+@pytest.mark.parametrize("is_lost", [True, False])
+def test_a_checkpoint_that_fewer_ranks_save_again_is_complete(store: Store, is_lost: bool) -> None:
+    if not is_lost:
+        store.put("runs", "a/checkpoint-8/rng_state_3.pth", b"changed")
     manifest = {"files": {"rng_state_3.pth": ["rng_state_3.pth", 0]}}
     store.put("runs", "a/checkpoint-8/.strongroom/manifest.json", json.dumps(manifest).encode())
     trainer(save_total_limit=1).train(True)

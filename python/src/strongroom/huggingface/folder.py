@@ -49,6 +49,7 @@ Files: TypeAlias = dict[str, Any]
 
 MANIFEST = MODEL_MANIFEST
 OWN = ".strongroom/"
+OF_A_RANK = re.compile(r"rng_state_\d+\.pth")
 CHECKPOINT = re.compile(r"checkpoint-(\d+)/")
 OPENED_FIRST = {"config.json", "adapter_config.json", "model_index.json", "trainer_state.json"}
 
@@ -116,9 +117,9 @@ class StoredFolder:
 
     def outdated_by(self, names: Collection[str]) -> set[str]:
         """These names, and the stored files that would be loaded with them or in their place."""
-        # A checkpoint that fewer ranks save again must not wait for a lost file of another rank.
+        # A checkpoint that fewer ranks save again keeps no lost or damaged file of another rank.
         is_checkpoint = "trainer_state.json" in names and CHECKPOINT.match(f"{self.place.name}/")
-        lost = self.lacking if is_checkpoint else []
+        lost = [*self.lacking, *filter(OF_A_RANK.fullmatch, self.files)] if is_checkpoint else []
         return {*names, *lost, *replacement.outdated(self.files | self._manifest, names)}
 
     def note_loaded(self, subfolder: str = "") -> None:
