@@ -288,8 +288,9 @@ fn make_plan(wanted: &ClusterDescription, target: &Cluster) -> Result<plan::Plan
     let mut first = Vec::new();
     if let Some(state) = &mut state {
         first = moves::of_other_servers(wanted, state, target)?;
-        take_back::refuse_lost_servers(wanted, state, target.cluster_id()?)?;
-        state.inspections = inspection::inspect(wanted, target.cluster_id()?, |server| {
+        let cluster = target.cluster_id()?;
+        take_back::refuse_lost_servers(wanted, state, cluster)?;
+        state.inspections = inspection::inspect(wanted, cluster, |server| {
             // Those steps change the files of the servers that stay.
             if !first.is_empty() && !server.machine.leaving {
                 return None;

@@ -1,7 +1,6 @@
 //! Reads the table `[load_balancer]`.
 
-use super::ConfigKey;
-use crate::description::Machine;
+use crate::description::{ConfigKey, Machine};
 use crate::toml_reader::{Lined, TomlReader};
 use gateway::{ProxyMode, ProxyNetwork};
 use messages::admin::ServerRole;

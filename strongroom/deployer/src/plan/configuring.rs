@@ -6,8 +6,7 @@
 
 use super::planner::Planner;
 use crate::certificates;
-use crate::description::ConfigKey;
-use crate::description::{ClusterDescription, Machine, ports};
+use crate::description::{ClusterDescription, ConfigKey, Machine, ports};
 use crate::inspection::{Inspection, ServerFiles};
 use crate::refusal::Refusal;
 use crate::remote::Server;

@@ -122,12 +122,8 @@ impl Planner<'_> {
             let stop = self.commands.stop.clone();
             self.service("stops", &stop, (machine, role));
             if let (ServerRole::Metadata, Some(cluster)) = (role, state.id) {
-                let left = Server {
-                    commands: self.commands,
-                    machine,
-                    role,
-                };
-                self.plan.steps.push(left.erasure(cluster, server.node));
+                let erasure = self.server(machine, role).erasure(cluster, server.node);
+                self.plan.steps.push(erasure);
             }
         }
     }

@@ -1,8 +1,7 @@
 //! Collects the steps of a plan.
 
-use crate::description::ConfigKey;
 use crate::description::metadata_setup::MetadataSetup;
-use crate::description::{CommandTemplates, Machine};
+use crate::description::{CommandTemplates, ConfigKey, Machine};
 use crate::refusal::Refusal;
 use crate::remote::Server;
 use crate::steps::{Action, Input, Step};
