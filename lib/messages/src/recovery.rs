@@ -204,7 +204,7 @@ pub struct BackupHold {
     pub bytes: ByteCount,
     /// `None` until the next scheduled backup is complete.
     pub backup: Option<HeldFor>,
-    /// The backups of earlier leaders that still hold, the oldest first.
+    /// The earlier backups that still hold, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<HeldFor>,
 }
